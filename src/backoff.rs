@@ -19,7 +19,7 @@ impl Backoff {
         delay.saturating_mul(2).max(self.first).min(self.max)
     }
 
-    /// Returns the delay after this number of doublings.
+    /// Returns the first delay, doubled `doublings` times, but at most the maximum.
     pub(crate) fn nth(self, doublings: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.max)
     }

@@ -30,16 +30,16 @@ pub struct At {
     pub op: &'static str,
     /// The path as the caller wrote it. Empty if the operation has no path.
     pub path: Box<str>,
-    /// The handle's chroot, if a missing chroot may be the reason.
+    /// The handle's chroot, for the hint in the message of `NoNode`.
     chroot: Option<Box<str>>,
-    /// The caller's identities, if they may be the reason.
+    /// The client's identities, for the message of `NoAuth`.
     identities: Option<Box<str>>,
     /// Why the connection or the credentials have failed, if that is known.
     cause: Option<Arc<str>>,
     /// Whether the call may have taken effect although its last request was refused or not sent.
-    unsure: bool,
+    may_be_applied: bool,
     /// Whether the call was refused because its lock, lease or item is no longer held.
-    lost: bool,
+    is_hold_lost: bool,
 }
 
 impl At {
@@ -50,8 +50,8 @@ impl At {
             chroot: None,
             identities: None,
             cause: None,
-            unsure: false,
-            lost: false,
+            may_be_applied: false,
+            is_hold_lost: false,
         })
     }
 
@@ -62,8 +62,8 @@ impl At {
     }
 
     /// Records whether the call was refused because its lock, lease or item is no longer held.
-    pub(crate) fn with_lost(mut self: Box<Self>, is_lost: bool) -> Box<Self> {
-        self.lost = is_lost;
+    pub(crate) fn with_hold_lost(mut self: Box<Self>, is_lost: bool) -> Box<Self> {
+        self.is_hold_lost = is_lost;
         self
     }
 
@@ -96,7 +96,7 @@ impl At {
         }
     }
 
-    fn cause(&self) -> String {
+    fn cause_suffix(&self) -> String {
         self.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default()
     }
 }
@@ -172,7 +172,7 @@ pub enum Error {
     },
 
     /// The connection was lost before the reply arrived.
-    #[error("{at}: {}{}", describe_connection_loss(*sent, at), at.cause())]
+    #[error("{at}: {}{}", describe_connection_loss(*sent, at), at.cause_suffix())]
     #[non_exhaustive]
     ConnectionLoss {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -186,7 +186,7 @@ pub enum Error {
     ///
     /// If the servers are reachable, but a recipe times out waiting for other clients, the error is
     /// [`RecipeError::TimedOut`] instead: for example, because another client holds the lock.
-    #[error("{at}: deadline passed {}{}", describe_sent(*sent), at.cause())]
+    #[error("{at}: deadline passed {}{}", describe_sent(*sent), at.cause_suffix())]
     #[non_exhaustive]
     Timeout {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -209,7 +209,10 @@ pub enum Error {
     },
 
     /// The server rejected the credentials. This client can no longer be used; create a new one.
-    #[error("{at}: authentication failed{}{why}", if why.is_empty() { at.cause() } else { ": ".into() })]
+    #[error(
+        "{at}: authentication failed{}{why}",
+        if why.is_empty() { at.cause_suffix() } else { ": ".into() }
+    )]
     #[non_exhaustive]
     AuthFailed {
         /// What each server answered, if `connect` returned this error. Otherwise empty.
@@ -344,29 +347,30 @@ const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme,
 const BYTE_LIMIT_MESSAGE: &str = "bytes are already waiting to be sent";
 
 impl Error {
-    /// Returns the error of a call that was made several times. `self` is the error of the last
-    /// attempt; `unsure` is the error of an earlier attempt that may have taken effect. With such
-    /// an attempt, the call counts as sent even if its last request was not.
-    pub(crate) fn after(mut self, unsure: Option<Self>) -> Self {
-        let Some(unsure) = unsure else { return self };
+    /// Combines the errors of a retried call. `self` is the error of the last attempt. `earlier` is
+    /// the error of an earlier attempt that may have been applied. If `earlier` is set, the call
+    /// counts as sent even if its last attempt was not.
+    pub(crate) fn with_earlier_attempt(mut self, earlier: Option<Self>) -> Self {
+        let Some(earlier) = earlier else { return self };
         match &mut self {
             Self::ConnectionLoss { sent, .. }
             | Self::Timeout { sent, .. }
             | Self::SessionExpired { sent, .. }
             | Self::AuthFailed { sent, .. }
             | Self::Closed { sent, .. } => *sent = true,
-            last if last.is_transient() && last.applied() == Applied::No => return unsure,
+            last if last.is_transient() && last.applied() == Applied::No => return earlier,
             _ => {}
         }
         self
     }
 
-    /// Like [`after`](Self::after), for a write. The outcome is unknown even if the last attempt
-    /// was refused: a retried delete gets `NoNode` if the earlier attempt has deleted the node.
-    pub(crate) fn after_write(self, unsure: Option<Self>) -> Self {
-        let may_have_happened = unsure.is_some();
-        let error = self.after(unsure);
-        if may_have_happened { error.unsure() } else { error }
+    /// Like [`with_earlier_attempt`](Self::with_earlier_attempt), for a write. The outcome is
+    /// unknown even if the last attempt was refused: a retried delete gets `NoNode` if the earlier
+    /// attempt has deleted the node.
+    pub(crate) fn with_earlier_write(self, earlier: Option<Self>) -> Self {
+        let may_have_happened = earlier.is_some();
+        let error = self.with_earlier_attempt(earlier);
+        if may_have_happened { error.mark_maybe_applied() } else { error }
     }
 
     /// Returns the server's error code, if the server replied with one.
@@ -395,7 +399,7 @@ impl Error {
     /// Whether the request may have been applied.
     pub fn applied(&self) -> Applied {
         match self {
-            _ if self.at().is_some_and(|at| at.unsure) => Applied::Unknown,
+            _ if self.at().is_some_and(|at| at.may_be_applied) => Applied::Unknown,
             // A server that replies this way (ClickHouse Keeper does) has stopped waiting for the
             // quorum, which may still apply the request.
             Self::Refused { code, .. } | Self::Transaction { code, .. }
@@ -466,7 +470,7 @@ impl Error {
         match self {
             Self::SessionExpired { .. } => true,
             Self::Recipe { why, .. } => *why == RecipeError::NotHeld,
-            Self::Transaction { at, .. } => at.lost,
+            Self::Transaction { at, .. } => at.is_hold_lost,
             _ => false,
         }
     }
@@ -500,10 +504,11 @@ impl Error {
         }
     }
 
-    /// Replaces the operation and path, if the error has one.
-    pub(crate) fn moved_to(mut self, mut new: Box<At>) -> Self {
+    /// Replaces the operation and path that the error names. Does nothing for an error without an
+    /// [`At`].
+    pub(crate) fn with_at(mut self, mut new: Box<At>) -> Self {
         if let Some(at) = self.at_mut() {
-            new.unsure |= at.unsure;
+            new.may_be_applied |= at.may_be_applied;
             new.cause = at.cause.take();
             *at = new;
         }
@@ -522,7 +527,8 @@ impl Error {
         self
     }
 
-    /// Whether the call has failed before its request was sent, and the message does not say why.
+    /// Whether this is a connection loss or a timeout of an unsent request, with no cause added
+    /// yet.
     pub(crate) fn lacks_cause(&self) -> bool {
         matches!(self, Self::ConnectionLoss { sent: false, at } | Self::Timeout { sent: false, at }
             if at.cause.is_none())
@@ -530,22 +536,22 @@ impl Error {
 
     /// Records that the call may have taken effect despite this error: in an earlier attempt, in
     /// part, or later in the background.
-    pub(crate) fn unsure(self) -> Self {
-        self.with_unsure(true)
+    pub(crate) fn mark_maybe_applied(self) -> Self {
+        self.with_maybe_applied(true)
     }
 
-    /// Sets or clears the flag that [`unsure`](Self::unsure) sets.
-    pub(crate) fn with_unsure(mut self, is_unsure: bool) -> Self {
+    /// Sets or clears the flag that [`mark_maybe_applied`](Self::mark_maybe_applied) sets.
+    pub(crate) fn with_maybe_applied(mut self, may_be_applied: bool) -> Self {
         if let Some(at) = self.at_mut() {
-            at.unsure = is_unsure;
+            at.may_be_applied = may_be_applied;
         }
         self
     }
 
-    /// Records that a release continues in the background, so that its outcome is unknown, unless
-    /// the lock or the client is already gone.
-    pub(crate) fn continued(self) -> Self {
-        if self.is_lost() || self.is_terminal() { self } else { self.unsure() }
+    /// Marks the outcome of a release as unknown, because the release continues in the background.
+    /// If the lock is already lost or the client has ended, returns the error unchanged.
+    pub(crate) fn continued_in_background(self) -> Self {
+        if self.is_lost() || self.is_terminal() { self } else { self.mark_maybe_applied() }
     }
 
     fn at_mut(&mut self) -> Option<&mut Box<At>> {
@@ -573,7 +579,7 @@ impl Error {
 
     pub(crate) fn invalid(op: &'static str, path: &str, why: impl Into<Box<str>>) -> Self {
         Self::Invalid {
-            why: path::name_forbidden_character(why.into(), path),
+            why: path::append_forbidden_character(why.into(), path),
             at: At::new(op, path),
         }
     }

@@ -94,10 +94,10 @@ pub fn name(path: &str) -> &str {
 /// Returns `None` if the text does not end in a number as the server writes it: ten digits, or a
 /// minus sign followed by enough digits for at least ten characters.
 ///
-/// A minus sign before ten digits may be the sign or the end of the prefix. It counts as the sign
-/// only if nothing else is possible, or if another minus sign precedes it: negative numbers appear
-/// only after 2^31 creates under one parent, whereas prefixes like `qn-` are common. If your prefix
-/// can end in two minus signs, remove it yourself.
+/// A minus sign before ten digits may belong to the number or to the prefix. It is read as part of
+/// the number only if no other reading is valid, or if another minus sign precedes it. The reason
+/// is that negative numbers appear only after 2^31 creates under one parent, whereas prefixes like
+/// `qn-` are common. If your prefix can end in two minus signs, remove it yourself.
 ///
 /// # Example
 ///
@@ -114,7 +114,7 @@ pub fn name(path: &str) -> &str {
 /// Source: ZooKeeper `PrepRequestProcessor.pRequest2TxnCreate`, which appends the parent's count of
 /// creates, formatted with `%010d`.
 pub fn sequence(name: &str) -> Option<i32> {
-    split(name).map(|(_, sequence)| sequence)
+    split_sequence(name).map(|(_, sequence)| sequence)
 }
 
 /// Returns the key that sorts sequential nodes in the order in which they were created: 0, 1, …
@@ -137,7 +137,7 @@ pub(crate) fn creation_order(sequence: i32) -> u32 {
 /// assert_eq!(path::sequence_prefix("config"), None);
 /// ```
 pub fn sequence_prefix(name: &str) -> Option<&str> {
-    split(name).map(|(prefix, _)| prefix)
+    split_sequence(name).map(|(prefix, _)| prefix)
 }
 
 /// Checks whether the server accepts `path`, and returns the reason if it does not.
@@ -182,7 +182,7 @@ fn validate_fully(path: &str) -> Result<(), &'static str> {
 const FORBIDDEN_CHARACTER_MESSAGE: &str = "the path contains a character that ZooKeeper forbids";
 
 /// If `why` is the error for a forbidden character, appends the character's code point.
-pub(crate) fn name_forbidden_character(why: Box<str>, path: &str) -> Box<str> {
+pub(crate) fn append_forbidden_character(why: Box<str>, path: &str) -> Box<str> {
     match path.chars().find(|c| is_forbidden(*c)) {
         Some(c) if &*why == FORBIDDEN_CHARACTER_MESSAGE => {
             format!("{why}: U+{:04X}", u32::from(c)).into()
@@ -191,7 +191,7 @@ pub(crate) fn name_forbidden_character(why: Box<str>, path: &str) -> Box<str> {
     }
 }
 
-/// Returns the path for a message, with its forbidden characters escaped.
+/// Escapes the forbidden characters in `path`, for use in a message.
 pub(crate) fn escaped(path: &str) -> String {
     let mut text = String::with_capacity(path.len());
     for c in path.chars() {
@@ -208,33 +208,34 @@ pub(crate) fn escaped(path: &str) -> String {
 /// starts with a dot. Every call runs this check, so it reads each byte only once.
 fn is_plain(path: &[u8]) -> bool {
     let Some((b'/', relative)) = path.split_first() else { return false };
-    let mut max_class = ORDINARY;
+    let mut max_class = CLASS_ORDINARY;
     for byte in relative {
-        let class = BYTE_CLASSES.get(usize::from(*byte)).copied().unwrap_or(UNUSUAL);
+        let class = BYTE_CLASSES.get(usize::from(*byte)).copied().unwrap_or(CLASS_UNUSUAL);
         if class > max_class {
             return false;
         }
-        max_class = if class == SLASH { ORDINARY } else { SLASH };
+        max_class = if class == CLASS_SLASH { CLASS_ORDINARY } else { CLASS_SLASH };
     }
-    max_class != ORDINARY || relative.is_empty()
+    max_class != CLASS_ORDINARY || relative.is_empty()
 }
 
-// The classes of bytes, from the least to the most restricted. A name must start with `ORDINARY`.
-const ORDINARY: u8 = 0;
-const DOT: u8 = 1;
-const SLASH: u8 = 2;
-const UNUSUAL: u8 = 3;
+// The classes of bytes, from the least to the most restricted. A name must start with
+// `CLASS_ORDINARY`.
+const CLASS_ORDINARY: u8 = 0;
+const CLASS_DOT: u8 = 1;
+const CLASS_SLASH: u8 = 2;
+const CLASS_UNUSUAL: u8 = 3;
 
 /// The class of each byte.
 #[allow(clippy::indexing_slicing, reason = "evaluated at compile time, where it would fail")]
 const BYTE_CLASSES: [u8; 256] = {
-    let mut classes = [UNUSUAL; 256];
+    let mut classes = [CLASS_UNUSUAL; 256];
     let mut byte = b' ';
     while byte <= b'~' {
         classes[byte as usize] = match byte {
-            b'/' => SLASH,
-            b'.' => DOT,
-            _ => ORDINARY,
+            b'/' => CLASS_SLASH,
+            b'.' => CLASS_DOT,
+            _ => CLASS_ORDINARY,
         };
         byte += 1;
     }
@@ -280,15 +281,15 @@ pub(crate) fn parse_sequence(text: &str) -> Option<i32> {
 /// characters, then with a number of eleven.
 ///
 /// A caller that knows the prefix can tell which split is right.
-pub(crate) fn sequence_cuts(name: &str) -> impl Iterator<Item = (&str, i32)> {
+pub(crate) fn sequence_splits(name: &str) -> impl Iterator<Item = (&str, i32)> {
     [10, 11].into_iter().filter_map(move |len| {
         let (prefix, digits) = name.split_at_checked(name.len().checked_sub(len)?)?;
         Some((prefix, parse_sequence(digits)?))
     })
 }
 
-fn split(name: &str) -> Option<(&str, i32)> {
-    let mut cuts = sequence_cuts(name);
+fn split_sequence(name: &str) -> Option<(&str, i32)> {
+    let mut cuts = sequence_splits(name);
     let first = cuts.next()?;
     match cuts.next() {
         Some(signed) if signed.0.ends_with('-') => Some(signed),
@@ -296,8 +297,8 @@ fn split(name: &str) -> Option<(&str, i32)> {
     }
 }
 
-/// The server checks UTF-16 units, so the forbidden surrogates U+D800 to U+DFFF cover all
-/// characters above U+FFFF.
+/// Whether ZooKeeper forbids `c` in a path. The server checks UTF-16 units and forbids the
+/// surrogates U+D800 to U+DFFF, so it forbids all characters above U+FFFF.
 fn is_forbidden(c: char) -> bool {
     matches!(
         c,

@@ -13,11 +13,11 @@ pub use properties::{Property, properties};
 
 use crate::secret::Secret;
 
-/// The limit for a file that is read whole: settings, credentials and certificates.
+/// The maximum size in bytes of a file that is read whole: settings, credentials and certificates.
 pub const MAX_FILE: usize = 16 << 20;
 
-/// The limit for a line. A line may hold a node's data, and JSON needs up to six bytes for each
-/// byte of data.
+/// The maximum length of a line in bytes. A line may hold a node's data, and JSON needs up to six
+/// bytes for each byte of data.
 pub const MAX_LINE: usize = 128 << 20;
 
 /// Why a text cannot be read. The message never quotes the text, which may be secret.
@@ -81,17 +81,18 @@ pub fn read_all(reader: impl Read, latin1: Latin1) -> Result<Zeroizing<String>, 
 
 /// An iterator over numbered lines, without their line endings. It stops after the first error.
 ///
-/// It never waits for more input than a line, so another program can send lines one by one.
+/// It returns each line without waiting for further input, so another program can send lines one by
+/// one.
 #[derive(Debug)]
 pub struct Lines<R> {
     reader: io::Chain<Cursor<Vec<u8>>, R>,
     encoding: Encoding,
-    number: usize,
+    line_number: usize,
     /// The last line ended with CR, so an LF that follows belongs to it.
-    after_cr: bool,
+    ended_with_cr: bool,
     has_failed: bool,
     /// The number of bytes after the last line that can be read without blocking.
-    buffered: usize,
+    buffered_len: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +108,7 @@ impl<R: BufRead> Lines<R> {
     pub fn new(mut reader: R, latin1: Latin1) -> Result<Self, TextError> {
         let mut head = Vec::new();
         while head.len() < 4 && !head.contains(&b'\n') && !head.contains(&b'\r') {
-            let ready = fill(&mut reader)?;
+            let ready = fill_buf_retrying(&mut reader)?;
             let len = ready.len().min(4 - head.len());
             if len == 0 {
                 break;
@@ -122,48 +123,56 @@ impl<R: BufRead> Lines<R> {
             _ => Encoding::Utf8(latin1),
         };
         let reader = Cursor::new(head).chain(reader);
-        Ok(Self { reader, encoding, number: 0, after_cr: false, has_failed: false, buffered: 0 })
+        Ok(Self {
+            reader,
+            encoding,
+            line_number: 0,
+            ended_with_cr: false,
+            has_failed: false,
+            buffered_len: 0,
+        })
     }
 
     /// Whether the next line is known to have arrived whole, so that `next` will not wait.
     pub fn is_ready(&mut self) -> bool {
-        // The first byte may be the LF of the last line.
+        // Skip the first byte: it may be the LF of a CR LF that ended the previous line.
         let has_end = |bytes: &[u8]| bytes.iter().skip(1).any(|byte| matches!(byte, b'\n' | b'\r'));
-        self.buffered > 0 && self.reader.fill_buf().is_ok_and(has_end)
+        self.buffered_len > 0 && self.reader.fill_buf().is_ok_and(has_end)
     }
 
     fn next_line(&mut self) -> Result<Option<(usize, String)>, TextError> {
-        self.number += 1;
+        self.line_number += 1;
         loop {
             let (mut line, end) = match self.encoding {
-                Encoding::Utf8(latin1) => self.utf8(latin1)?,
-                Encoding::Utf16(unit) => self.utf16(unit)?,
+                Encoding::Utf8(latin1) => self.read_utf8_line(latin1)?,
+                Encoding::Utf16(unit) => self.read_utf16_line(unit)?,
             };
-            // At any line, since files are joined with `cat`.
+            // Remove a byte order mark from any line, not only the first: files may have been
+            // joined with `cat`.
             if line.starts_with('\u{feff}') {
                 line.remove(0);
             }
-            let after_cr = std::mem::replace(&mut self.after_cr, end == Some(b'\r'));
+            let ended_with_cr = std::mem::replace(&mut self.ended_with_cr, end == Some(b'\r'));
             match end {
                 None if line.is_empty() => return Ok(None),
-                Some(b'\n') if line.is_empty() && after_cr => {}
-                _ => return Ok(Some((self.number, line))),
+                Some(b'\n') if line.is_empty() && ended_with_cr => {}
+                _ => return Ok(Some((self.line_number, line))),
             }
         }
     }
 
     /// Returns the text up to the next CR or LF, and that byte.
-    fn utf8(&mut self, latin1: Latin1) -> Result<(String, Option<u8>), TextError> {
+    fn read_utf8_line(&mut self, latin1: Latin1) -> Result<(String, Option<u8>), TextError> {
         let mut bytes = Vec::new();
         let end = loop {
-            let ready = fill(&mut self.reader)?;
+            let ready = fill_buf_retrying(&mut self.reader)?;
             let len = ready.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
             let (part, rest) = ready.split_at(len.unwrap_or(ready.len()));
-            check_length(self.number, bytes.len() + part.len())?;
+            check_length(self.line_number, bytes.len() + part.len())?;
             bytes.extend_from_slice(part);
             let len = part.len();
             let end = rest.first().copied();
-            self.buffered = rest.len().saturating_sub(1);
+            self.buffered_len = rest.len().saturating_sub(1);
             self.reader.consume(len + usize::from(end.is_some()));
             if end.is_some() || len == 0 {
                 break end;
@@ -175,20 +184,23 @@ impl<R: BufRead> Lines<R> {
         };
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
         if latin1 == Latin1::InComments && !bytes.trim_ascii_start().starts_with(b"#") {
-            return Err(invalid(self.number, "this is not UTF-8; save the file as UTF-8"));
+            return Err(invalid(self.line_number, "this is not UTF-8; save the file as UTF-8"));
         }
         Ok((bytes.iter().map(|&byte| char::from(byte)).collect(), end))
     }
 
-    fn utf16(&mut self, unit: fn([u8; 2]) -> u16) -> Result<(String, Option<u8>), TextError> {
+    fn read_utf16_line(
+        &mut self,
+        unit: fn([u8; 2]) -> u16,
+    ) -> Result<(String, Option<u8>), TextError> {
         let mut units = Zeroizing::new(Vec::with_capacity(256));
         let end = loop {
-            if fill(&mut self.reader)?.is_empty() {
+            if fill_buf_retrying(&mut self.reader)?.is_empty() {
                 break None;
             }
             let mut pair = [0; 2];
             self.reader.read_exact(&mut pair).map_err(|error| match error.kind() {
-                io::ErrorKind::UnexpectedEof => invalid(self.number, BROKEN_UTF16_MESSAGE),
+                io::ErrorKind::UnexpectedEof => invalid(self.line_number, BROKEN_UTF16_MESSAGE),
                 _ => error.into(),
             })?;
             match unit(pair) {
@@ -196,10 +208,10 @@ impl<R: BufRead> Lines<R> {
                 0x0d => break Some(b'\r'),
                 unit => units.push(unit),
             }
-            check_length(self.number, 2 * units.len())?;
+            check_length(self.line_number, 2 * units.len())?;
         };
-        let line =
-            String::from_utf16(&units).map_err(|_| invalid(self.number, BROKEN_UTF16_MESSAGE))?;
+        let line = String::from_utf16(&units)
+            .map_err(|_| invalid(self.line_number, BROKEN_UTF16_MESSAGE))?;
         Ok((line, end))
     }
 }
@@ -220,7 +232,7 @@ impl<R: BufRead> Iterator for Lines<R> {
 }
 
 /// Like `fill_buf`, but retries if a signal interrupts the read.
-fn fill(reader: &mut impl BufRead) -> io::Result<&[u8]> {
+fn fill_buf_retrying(reader: &mut impl BufRead) -> io::Result<&[u8]> {
     loop {
         match reader.fill_buf() {
             // The end of the input. On a terminal, another read would block.

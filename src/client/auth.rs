@@ -56,13 +56,15 @@ impl Client {
         self.submit_auth(scheme.into(), credential.into(), false, done)
     }
 
-    /// Adds credentials like [`add_auth_with`](Self::add_auth_with), and keeps them even if `done`
-    /// gets the error that no server was reached. The next connection sends them before any
-    /// request, like those of [`ClientBuilder::auth`](crate::ClientBuilder::auth). Use this for
-    /// credentials that may arrive during an outage.
+    /// Adds credentials like [`add_auth_with`](Self::add_auth_with). If no server is reached,
+    /// `done` gets an error, but the client keeps the credentials. The next connection sends them
+    /// before any request, like the credentials of
+    /// [`ClientBuilder::auth`](crate::ClientBuilder::auth). Use this for credentials that may
+    /// arrive during an outage.
     ///
     /// # Errors
-    /// See [`add_auth_with`](Self::add_auth_with). After such an error they are not kept.
+    /// See [`add_auth_with`](Self::add_auth_with). If this method itself fails, the credentials are
+    /// not kept.
     ///
     /// # Blocking
     /// Only while too many requests are in flight.
@@ -100,8 +102,8 @@ impl Client {
         is_kept: bool,
         completion: impl FnOnce(Option<Instant>) -> Completion,
     ) -> Result<Option<Instant>> {
-        // The server would close this connection, and every later one, because the credentials are
-        // sent again.
+        // Oversized credentials would make the server close every connection, because the client
+        // sends them again after each reconnect.
         let request = AuthRequest { scheme: &scheme, credential: credential.expose() };
         check_len(request.len(), self.scope.max_request, ADD_AUTH, "")?;
         let deadline = self.new_call(ADD_AUTH, "").run(|call| {

@@ -561,10 +561,10 @@ impl ClientBuilder {
             when_full: self.when_full,
             max_request: self.max_request,
             max_reply: self.max_reply,
-            pin: None,
+            pinned_epoch: None,
             pipeline: None,
             retry: self.retry,
-            parents: CreateMode::Persistent,
+            parent_mode: CreateMode::Persistent,
             parent_acl: None,
         };
         let handle = ClientCore::new(shared, threads, self.close_timeout);

@@ -33,9 +33,9 @@ impl Chroot {
         Ok(())
     }
 
-    /// Converts the path of a write to the server's path, if the write may be sent.
+    /// Checks that a write is valid and permitted, and converts its path to the server's path.
     #[inline(always)]
-    pub(crate) fn down_to_write<'a>(
+    pub(crate) fn to_server_path_for_write<'a>(
         &self,
         op: &'static str,
         path: &'a str,
@@ -45,10 +45,10 @@ impl Chroot {
         let invalid = |why| Error::invalid(op, path, why);
         let server_path = if write == WriteKind::CreateSequential {
             path::validate_sequential(path).map_err(invalid)?;
-            self.down_sequential(path)
+            self.to_sequential_server_path(path)
         } else {
             path::validate(path).map_err(invalid)?;
-            self.down(path)
+            self.to_server_path(path)
         };
         if self.forbids_writes || system_nodes::may_be_system_node(&server_path) {
             system_nodes::check(write, &server_path, data).map_err(invalid)?;
@@ -61,28 +61,29 @@ impl Chroot {
         &self.prefix
     }
 
-    /// Returns this chroot without its prefix.
-    pub(crate) fn root(&self) -> Self {
+    /// Returns an empty chroot that keeps this chroot's `forbids_writes`.
+    pub(crate) fn without_prefix(&self) -> Self {
         Self::new("").forbid_writes(self.forbids_writes)
     }
 
-    /// Returns a chroot below this one.
-    pub(crate) fn below(&self, path: &str) -> Self {
-        Self::new(&self.down(path)).forbid_writes(self.forbids_writes)
+    /// Returns the chroot that results from appending `path` to this chroot.
+    pub(crate) fn nested(&self, path: &str) -> Self {
+        Self::new(&self.to_server_path(path)).forbid_writes(self.forbids_writes)
     }
 
-    /// Converts a path to the server's path. Writes use [`down_to_write`](Self::down_to_write).
-    pub(crate) fn down<'a>(&self, path: &'a str) -> Cow<'a, str> {
+    /// Converts a path to the server's path. Writes use
+    /// [`to_server_path_for_write`](Self::to_server_path_for_write).
+    pub(crate) fn to_server_path<'a>(&self, path: &'a str) -> Cow<'a, str> {
         if path == "/" && !self.prefix.is_empty() {
             Cow::Owned(self.prefix.to_string())
         } else {
-            self.down_sequential(path)
+            self.to_sequential_server_path(path)
         }
     }
 
-    /// Converts a path to which the server will append a number. "/" is then the prefix of a
-    /// child's name, and must not become a sibling of the chroot.
-    fn down_sequential<'a>(&self, path: &'a str) -> Cow<'a, str> {
+    /// Converts the path of a sequential create. Under `/app`, "/" becomes `/app/`: with `/app`,
+    /// the appended number would make the node a sibling of the chroot.
+    fn to_sequential_server_path<'a>(&self, path: &'a str) -> Cow<'a, str> {
         if self.prefix.is_empty() {
             Cow::Borrowed(path)
         } else {
@@ -99,7 +100,7 @@ impl Chroot {
     /// Converts a server path to the client's path. A path outside the chroot, such as
     /// `/zookeeper/config`, is returned unchanged. So is a path that only starts with the same
     /// characters, such as `/application` under `/app`.
-    pub(crate) fn up<P: AsRef<str> + for<'a> From<&'a str>>(&self, path: P) -> P {
+    pub(crate) fn to_client_path<P: AsRef<str> + for<'a> From<&'a str>>(&self, path: P) -> P {
         if self.prefix.is_empty() {
             return path;
         }
@@ -126,8 +127,8 @@ mod tests {
         for prefix in ["", "/", "/app", "/a/b"] {
             let chroot = Chroot::new(prefix);
             for path in ["/", "/x", "/x/y", "/app", "/zookeeper/config"] {
-                let down = chroot.down(path).into_owned();
-                assert_eq!(chroot.up(down), path, "under {prefix:?}");
+                let down = chroot.to_server_path(path).into_owned();
+                assert_eq!(chroot.to_client_path(down), path, "under {prefix:?}");
             }
         }
     }
@@ -136,7 +137,7 @@ mod tests {
     fn a_path_outside_stays_as_it_is() {
         let chroot = Chroot::new("/app");
         for path in ["/zookeeper/config", "/application", "/ap"] {
-            assert_eq!(chroot.up(path.to_owned()), path);
+            assert_eq!(chroot.to_client_path(path.to_owned()), path);
         }
     }
 
@@ -150,8 +151,8 @@ mod tests {
 
     #[test]
     fn chroots_stack() {
-        let chroot = Chroot::new("/a").below("/b");
-        assert_eq!(chroot.down("/c"), "/a/b/c");
-        assert_eq!(chroot.below("/").down("/c"), "/a/b/c");
+        let chroot = Chroot::new("/a").nested("/b");
+        assert_eq!(chroot.to_server_path("/c"), "/a/b/c");
+        assert_eq!(chroot.nested("/").to_server_path("/c"), "/a/b/c");
     }
 }

@@ -8,15 +8,16 @@ use crate::io::handoff::waiters::Waiters;
 use crate::io::monitor::holding::Holding;
 use crate::io::session_lease::Loss;
 
-/// Shared by a guard and everything that can find its node gone, such as its transactions.
+/// A flag that is set once a guard's node is known to be deleted. The guard shares it with all code
+/// that may discover the deletion, such as the guard's transactions.
 #[derive(Debug, Default)]
-pub(crate) struct Deletion {
+pub(crate) struct DeletedFlag {
     is_known: AtomicBool,
     pub(crate) waiters: Waiters,
     holding: OnceLock<Weak<Holding>>,
 }
 
-impl Deletion {
+impl DeletedFlag {
     pub(crate) fn report(&self) {
         self.is_known.store(true, Ordering::SeqCst);
         self.report_to_monitors();
@@ -42,6 +43,6 @@ impl Deletion {
     }
 }
 
-/// No panic can leave a `Deletion` half changed. Public types that contain it need this to be
+/// No panic can leave a `DeletedFlag` half changed. Public types that contain it need this to be
 /// unwind safe.
-impl RefUnwindSafe for Deletion {}
+impl RefUnwindSafe for DeletedFlag {}

@@ -45,10 +45,10 @@ impl ClientCore {
         }
     }
 
-    /// Ends the client without waiting. This takes microseconds while there is no session.
-    /// Otherwise it continues in the background, and dropping the last handle will not wait for it.
-    /// If the client `is_attached` to an existing session, that session stays alive. A server may
-    /// have accepted the client after it stopped waiting.
+    /// Ends the client without waiting. Without a session, the shutdown takes microseconds. With a
+    /// session, it continues in the background, and dropping the last handle does not wait for it.
+    /// A server may have accepted the client after the caller stopped waiting. If the client
+    /// `is_attached` to an existing session, that session stays alive.
     pub(crate) fn abandon(&self, is_attached: bool) {
         let deadline = Instant::now() + self.close_timeout.min(MAX_DROP_WAIT);
         let end = if is_attached { Command::Leave } else { Command::Close { deadline } };
@@ -62,7 +62,8 @@ impl ClientCore {
     /// itself, this waits only for the IO thread.
     pub(crate) fn wait_ended(&self, deadline: Instant) -> bool {
         let on_event_thread = thread::current().id() == self.event_thread;
-        // The IO thread observes the deadline. Leave it a little time to report the result.
+        // The IO thread itself stops at `deadline`. Give it a little more time to report the
+        // result.
         let join_deadline = deadline + Duration::from_millis(100);
         if !self.shared.wait_ended(join_deadline, !on_event_thread) {
             return false;
@@ -106,5 +107,5 @@ pub(crate) fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout.min(Duration::from_secs(365 * 24 * 3600))
 }
 
-/// How long the drop of the last handle waits for the session to close.
+/// How long dropping the last handle waits for the session to close.
 const MAX_DROP_WAIT: Duration = Duration::from_secs(1);

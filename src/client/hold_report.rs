@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::deletion::Deletion;
+use crate::client::deletion::DeletedFlag;
 use crate::client::session::Session;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::monitor::RecipeChange;
@@ -39,12 +39,12 @@ impl WaitReport {
         Self { wait, has_acquired: false }
     }
 
-    /// Reports that a guard has acquired the lock. `deletion` belongs to the guard's node.
+    /// Reports that a guard has acquired the lock. `deletion` is the flag of the guard's node.
     pub(crate) fn acquired(
         &mut self,
         session: &Session,
         fence: i64,
-        deletion: &Deletion,
+        deletion: &DeletedFlag,
     ) -> HoldReport {
         self.has_acquired = true;
         HoldReport(self.wait.as_ref().map(|(subject, since)| {
@@ -75,8 +75,8 @@ impl Drop for WaitReport {
 pub(crate) struct HoldReport(Option<Arc<Holding>>);
 
 impl HoldReport {
-    /// Ends the hold now, and runs `release`. The error of `release` may show that the hold was
-    /// lost before.
+    /// Ends the hold now, and runs `release`. If `release` fails because the node or the session
+    /// was already gone, reports the hold as lost.
     pub(crate) fn release(&self, release: impl FnOnce() -> Result<()>) -> Result<()> {
         let ended = self.0.as_ref().and_then(|it| Some((it, it.end()?, it.lease.loss())));
         let released = release();

@@ -19,8 +19,8 @@ impl Identities {
         }
     }
 
-    /// Adds the identity of credentials for `auth`: the scheme, and for `digest` also the user
-    /// name.
+    /// Records the identity that these credentials give: the scheme, plus the user name for
+    /// `digest`.
     pub(crate) fn add_auth(&self, scheme: &str, credential: &Secret) {
         let credential = credential.expose();
         let user = credential.iter().position(|b| *b == b':').and_then(|end| credential.get(..end));

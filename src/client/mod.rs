@@ -136,8 +136,8 @@ impl Client {
         Self { handle: Ownership::Owning(handle), scope: Arc::new(scope) }
     }
 
-    /// Closes the client, in the background if that takes time. If the client `is_attached` to an
-    /// existing session, that session stays alive.
+    /// Starts to close the client, without waiting. If the client `is_attached` to an existing
+    /// session, that session stays alive.
     fn abandon(&self, is_attached: bool) {
         if let Some(handle) = self.handle.get() {
             handle.abandon(is_attached);
@@ -177,8 +177,8 @@ impl Client {
         &self.scope
     }
 
-    /// Returns a handle that does not keep the client alive. Use it in callbacks: the client holds
-    /// them, and a [`Client`] inside one would never be dropped.
+    /// Returns a handle that does not keep the client alive. Use it in callbacks. The client owns
+    /// its callbacks, so a [`Client`] captured by a callback would never be dropped.
     pub fn downgrade(&self) -> WeakClient {
         WeakClient { handle: self.handle.downgrade(), scope: self.scope.clone() }
     }
@@ -201,7 +201,7 @@ impl Client {
     }
 
     /// Returns the state that the IO thread has published last. Unlike [`state`](Self::state), this
-    /// needs no system call. It is for calls, which check for a fork when they wait.
+    /// needs no system call. It does not detect a fork; calls check for that when they wait.
     fn published_state(&self) -> SessionState {
         self.shared().epoch_and_state().1
     }
@@ -225,8 +225,8 @@ impl Client {
         self.shared().last_zxid()
     }
 
-    /// Returns the number of requests that wait to be sent or for their replies, which
-    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) limits.
+    /// Returns the number of requests that are unsent or unanswered.
+    /// [`max_in_flight`](crate::ClientBuilder::max_in_flight) limits this number.
     pub fn in_flight(&self) -> usize {
         self.shared().in_flight_limit.in_flight()
     }
@@ -275,8 +275,8 @@ impl Client {
             .map_err(|_| self.ended_error("set_hosts", ""))
     }
 
-    /// Lets the IO thread act on this handle's session, and waits until `deadline`. After an error,
-    /// the IO thread has not run the command, and never will.
+    /// Sends a command about this handle's session to the IO thread, and waits for the answer until
+    /// `deadline`. After an error, the IO thread has not run the command, and never will.
     pub(crate) fn query_io_thread<T>(
         &self,
         op: &'static str,
@@ -285,7 +285,7 @@ impl Client {
         command: impl FnOnce(Option<u64>, Question<T>) -> Command,
     ) -> Result<T> {
         self.check_fork(op, path)?;
-        let pin = self.scope.pin;
+        let pin = self.scope.pinned_epoch;
         self.shared().query(deadline.0, |question| command(pin, question)).map_err(|why| {
             let at = || At::new(op, path);
             match (why, self.check_session(op, path)) {

@@ -201,8 +201,9 @@ impl Client {
     #[doc(alias("zoo_wget", "zoo_awget"))]
     pub fn watch_data(&self, path: &str) -> Result<(Vec<u8>, Stat, Watch)> {
         let (watcher, events) = Watcher::handle();
-        let ((data, stat), armed) = self.call_armed(op::GetData::new(path).watcher(watcher))?;
-        Ok((data, stat, self.watch_handle("get_data", path, events, armed)?))
+        let ((data, stat), armed) =
+            self.call_with_watch_key(op::GetData::new(path).watcher(watcher))?;
+        Ok((data, stat, self.make_watch_handle("get_data", path, events, armed)?))
     }
 
     /// Does the same as [`exists`](Self::exists), and also sets a one-shot watch that reports the
@@ -213,8 +214,8 @@ impl Client {
     #[doc(alias("zoo_wexists", "zoo_awexists"))]
     pub fn watch_exists(&self, path: &str) -> Result<(Option<Stat>, Watch)> {
         let (watcher, events) = Watcher::handle();
-        let (stat, armed) = self.call_armed(op::Exists::new(path).watcher(watcher))?;
-        Ok((stat, self.watch_handle("exists", path, events, armed)?))
+        let (stat, armed) = self.call_with_watch_key(op::Exists::new(path).watcher(watcher))?;
+        Ok((stat, self.make_watch_handle("exists", path, events, armed)?))
     }
 
     /// Does the same as [`get_children`](Self::get_children), and also sets a one-shot watch that
@@ -225,8 +226,9 @@ impl Client {
     #[doc(alias("zoo_wget_children", "zoo_awget_children"))]
     pub fn watch_children(&self, path: &str) -> Result<(Vec<String>, Watch)> {
         let (watcher, events) = Watcher::handle();
-        let (names, armed) = self.call_armed(op::GetChildren::new(path).watcher(watcher))?;
-        Ok((names.into(), self.watch_handle("get_children", path, events, armed)?))
+        let (names, armed) =
+            self.call_with_watch_key(op::GetChildren::new(path).watcher(watcher))?;
+        Ok((names.into(), self.make_watch_handle("get_children", path, events, armed)?))
     }
 
     /// Does the same as [`get_config`](Self::get_config), and also sets a one-shot watch that
@@ -237,7 +239,8 @@ impl Client {
     #[doc(alias("zoo_wgetconfig"))]
     pub fn watch_config(&self) -> Result<(Vec<u8>, Stat, Watch)> {
         let (watcher, events) = Watcher::handle();
-        let ((data, stat), armed) = self.call_armed(op::GetConfig::new().watcher(watcher))?;
+        let ((data, stat), armed) =
+            self.call_with_watch_key(op::GetConfig::new().watcher(watcher))?;
         let Some((path, id)) = armed else {
             return Err(Error::invalid("get_config", "", "no watch was set"));
         };
@@ -253,8 +256,8 @@ impl Client {
     #[doc(alias("addWatch", "addPersistentWatch"))]
     pub fn add_watch(&self, path: &str, mode: WatchMode) -> Result<Watch> {
         let (watcher, events) = Watcher::handle();
-        let ((), armed) = self.call_armed(op::AddWatch::with(path, mode, watcher))?;
-        self.watch_handle("add_watch", path, events, armed)
+        let ((), armed) = self.call_with_watch_key(op::AddWatch::with(path, mode, watcher))?;
+        self.make_watch_handle("add_watch", path, events, armed)
     }
 
     /// Sets a persistent watch like [`add_watch`](Self::add_watch), and calls `callback` on the
@@ -295,13 +298,13 @@ impl Client {
         crate::path::validate(path)
             .map_err(|why| Error::invalid("remove_watches_local", path, why))?;
         let deadline = self.call_deadline();
-        let server_path = self.scope().chroot.down(path).into_owned();
+        let server_path = self.scope().chroot.to_server_path(path).into_owned();
         self.query_io_thread("remove_watches_local", path, deadline, |pin, ended| {
             Command::EndWatches { path: server_path, watcher_type: kind, pin, ended }
         })
     }
 
-    pub(super) fn watch_handle(
+    pub(super) fn make_watch_handle(
         &self,
         op: &'static str,
         path: &str,

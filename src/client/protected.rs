@@ -2,9 +2,9 @@
 //! that are repeated in the background.
 //!
 //! After a lost reply, a node may exist or not. A second create could make a second node, and the
-//! first one might hold a lock that nobody knows of. So the node has a unique name, and its
-//! parent's children are searched for it before the create is sent again. A `sync` goes first,
-//! because the server that answers now may not have seen the create yet.
+//! first one might hold a lock that nobody knows of. So the node gets a unique name, and the client
+//! looks for that name among the parent's children before it repeats the create. A `sync` goes
+//! first, because the server that answers now may not have seen the create yet.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -64,26 +64,31 @@ impl Client {
         create.check(&self.scope().chroot)?;
         let (parent, name) = create.path_ref().rsplit_once('/').unwrap_or_default();
         let parent = if parent.is_empty() { "/" } else { parent };
-        // Unless the node is ephemeral, it outlives a session that this handle is bound to.
-        let outlives_session = self.scope().pin.is_some() && !create.is_ephemeral();
-        let unbound =
-            if outlives_session { Some(self.scoped(|scope| scope.pin = None)) } else { None };
+        // A persistent node outlives the session. So its clean-up needs a handle that is not bound
+        // to the session.
+        let outlives_session = self.scope().pinned_epoch.is_some() && !create.is_ephemeral();
+        let unbound = if outlives_session {
+            Some(self.scoped(|scope| scope.pinned_epoch = None))
+        } else {
+            None
+        };
         self.new_call("create_protected", create.path_ref()).retry_until_deadline().run(|call| {
             loop {
-                let unique = curator_name("");
-                let create = create.clone().at(path::join(parent, &format!("{unique}{name}")));
+                let name_prefix = curator_name("");
+                let create = create.clone().at(path::join(parent, &format!("{name_prefix}{name}")));
                 let attempts =
-                    UniqueCreate::begin(unbound.as_ref().unwrap_or(self), parent, &unique);
+                    UniqueCreate::begin(unbound.as_ref().unwrap_or(self), parent, &name_prefix);
                 if let Some(created) = self.create_unique(&create, attempts, call)? {
                     return Ok(created);
                 }
                 // A session has ended, and its node is about to be deleted. Use a new name.
-                call.resolved();
+                call.note_not_applied();
             }
         })
     }
 
-    /// Returns `None` if there is a node with that name from another session.
+    /// Creates the node, or finds it after a lost reply. Returns `None` if the node that it finds
+    /// is an ephemeral node of an earlier session.
     fn create_unique(
         &self,
         create: &op::Create<'_>,
@@ -100,7 +105,7 @@ impl Client {
                 let is_own = match stat {
                     _ if !create.is_ephemeral() => true,
                     Some(stat) => stat.ephemeral_owner == self.session_id(),
-                    None => call.owns(self, &path)?,
+                    None => call.owns_ephemeral(self, &path)?,
                 };
                 let zxid = stat.map_or_else(|| self.last_zxid(), |stat| stat.czxid);
                 break if is_own { Some(Created { path, stat, zxid }) } else { None };
@@ -115,9 +120,9 @@ impl Client {
     /// `guaranteed`.
     ///
     /// The background deletion continues after reconnects, and also in the next session, unless the
-    /// handle is [bound to a session](Client::session). It ends with the process. It deletes the
-    /// node that has this *name* at the time: if another client has created a new one in the
-    /// meantime, that one is deleted. Pass a `version` to prevent that if the versions differ.
+    /// handle is [bound to a session](Client::session). It stops when the process exits. It deletes
+    /// whichever node has this *path* at that time, even a new node that another client has created
+    /// meanwhile. Passing a `version` protects a new node whose version differs.
     ///
     /// # Errors
     /// See [`delete`](Self::delete). After [`Error::ConnectionLoss`], [`Error::Timeout`] and
@@ -138,31 +143,31 @@ impl Client {
             }
             Background::of(self).delete_guaranteed(path.to_owned(), version);
             // The node will be deleted, even if this request was not sent.
-            error.unsure()
+            error.mark_maybe_applied()
         })
     }
 }
 
-/// The attempts to create one node, until it is certain whether it exists. If that never becomes
-/// certain, dropping this finds and deletes the node in the background.
+/// Tracks the attempts to create one uniquely named node. If this is dropped while the outcome is
+/// unknown, the client finds and deletes the node in the background.
 pub(crate) struct UniqueCreate<'a> {
     /// The handle for the clean-up.
     client: &'a Client,
     parent: &'a str,
-    unique: &'a str,
-    /// The node may exist, or may still be created.
+    name_prefix: &'a str,
+    /// Whether the drop must delete the node, because it may exist or may still be created.
     needs_clean_up: bool,
-    /// An attempt has lost its reply.
-    is_unsure: bool,
+    /// Whether any attempt has lost its reply.
+    has_lost_reply: bool,
 }
 
 impl<'a> UniqueCreate<'a> {
-    /// `unique` is the prefix of the node's name; no other node has it.
-    pub(crate) fn begin(client: &'a Client, parent: &'a str, unique: &'a str) -> Self {
-        Self { client, parent, unique, needs_clean_up: true, is_unsure: false }
+    /// `name_prefix` is the prefix of the node's name; no other node has it.
+    pub(crate) fn begin(client: &'a Client, parent: &'a str, name_prefix: &'a str) -> Self {
+        Self { client, parent, name_prefix, needs_clean_up: true, has_lost_reply: false }
     }
 
-    /// Ends the attempts: the node exists, and the caller has it.
+    /// Hands the node over to the caller, so that the drop does not delete it.
     pub(crate) fn finish(mut self) {
         self.needs_clean_up = false;
     }
@@ -177,15 +182,15 @@ impl<'a> UniqueCreate<'a> {
         call: &Call<'_>,
     ) -> Result<Option<(String, Existence)>> {
         // `NodeExists` after a lost reply means that the lost attempt was applied after our search.
-        let exists = self.is_unsure && error.is_node_exists();
-        self.is_unsure |= error.applied() == Applied::Unknown;
+        let exists = self.has_lost_reply && error.is_node_exists();
+        self.has_lost_reply |= error.applied() == Applied::Unknown;
         let may_continue = exists || client.scope().is_retryable(&error);
         let ended = if may_continue { call.check().err() } else { Some(error) };
         if let Some(error) = ended {
-            self.needs_clean_up = self.is_unsure;
+            self.needs_clean_up = self.has_lost_reply;
             return Err(error);
         }
-        if !self.is_unsure {
+        if !self.has_lost_reply {
             return Ok(None);
         }
         call.sync(client)?;
@@ -193,7 +198,7 @@ impl<'a> UniqueCreate<'a> {
             Err(error) if error.is_no_node() => return Ok(None),
             names => names?,
         };
-        for name in names.iter().filter(|name| name.starts_with(self.unique)) {
+        for name in names.iter().filter(|name| name.starts_with(self.name_prefix)) {
             let path = path::join(self.parent, name);
             let found = call.exists(client, &path)?;
             if found.exists() && is_own(found) {
@@ -208,13 +213,13 @@ impl Drop for UniqueCreate<'_> {
     fn drop(&mut self) {
         if self.needs_clean_up {
             Background::of(self.client)
-                .delete_named(self.parent.to_owned(), self.unique.to_owned());
+                .delete_named(self.parent.to_owned(), self.name_prefix.to_owned());
         }
     }
 }
 
-/// Returns bits that distinguish a name from all others: random bits, and a counter that separates
-/// two names of one process whatever the random bits are.
+/// Returns 96 random bits and a counter, for a unique name. The counter keeps the names of one
+/// process distinct even if the random bits repeat.
 pub(crate) fn unique_bits() -> (u128, u32) {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let count = COUNT.fetch_add(1, Ordering::Relaxed) as u32;
@@ -222,7 +227,7 @@ pub(crate) fn unique_bits() -> (u128, u32) {
     (random >> 32, count)
 }
 
-/// Returns `_c_<uuid>-` and `mark`, the format of Curator's protected nodes.
+/// Returns `_c_<uuid>-<mark>`, the name format of Curator's protected nodes.
 pub(crate) fn curator_name(mark: &str) -> String {
     format!("_c_{}-{mark}", uuid())
 }

@@ -123,14 +123,14 @@ impl RetryPolicy {
         self
     }
 
-    /// Whether all attempts of a call belong to the session of the first one.
+    /// Whether a call must make all its attempts in the same session.
     pub(crate) fn ends_with_session(&self) -> bool {
         !self.through_expiry
     }
 
-    /// Returns the policy for one call. A read counts as idempotent.
-    pub(crate) fn for_reads(&self, is_read: bool) -> Self {
-        if is_read { self.clone().idempotent() } else { self.clone() }
+    /// Returns a copy of this policy, marked as idempotent if `is_idempotent` is true.
+    pub(crate) fn idempotent_if(&self, is_idempotent: bool) -> Self {
+        if is_idempotent { self.clone().idempotent() } else { self.clone() }
     }
 
     /// Returns how long to wait before the next attempt, or `None` if the call must not be
@@ -138,7 +138,7 @@ impl RetryPolicy {
     ///
     /// `tries_so_far` is the number of attempts made, which is at least 1. `started` is the time at
     /// which the first one started.
-    pub(crate) fn decide(
+    pub(crate) fn next_delay(
         &self,
         tries_so_far: u32,
         started: Instant,
@@ -146,7 +146,7 @@ impl RetryPolicy {
         error: &Error,
         rng: &mut Rng,
     ) -> Option<Duration> {
-        if tries_so_far >= self.max_tries || !self.permits(error) {
+        if tries_so_far >= self.max_tries || !self.permits_retry_after(error) {
             return None;
         }
         let delay = self.delay(tries_so_far, rng);
@@ -159,7 +159,7 @@ impl RetryPolicy {
         Some(delay)
     }
 
-    fn permits(&self, error: &Error) -> bool {
+    fn permits_retry_after(&self, error: &Error) -> bool {
         let is_temporary = error.is_transient()
             || self.through_expiry && error.code() == Some(Code::SessionExpired);
         is_temporary && (self.idempotent || error.applied() == Applied::No)
@@ -208,7 +208,7 @@ mod tests {
 
     fn first_wait(policy: &RetryPolicy, error: &Error) -> Option<Duration> {
         let now = Instant::now();
-        policy.decide(1, now, now, error, &mut Rng::with_seed(1))
+        policy.next_delay(1, now, now, error, &mut Rng::with_seed(1))
     }
 
     fn repeats(policy: &RetryPolicy, error: &Error) -> bool {
@@ -258,8 +258,8 @@ mod tests {
     fn read_whose_answer_was_lost_is_repeated_and_a_write_is_not() {
         let policy = RetryPolicy::default();
         for error in all_after(true) {
-            assert!(repeats(&policy.for_reads(true), &error), "{error}");
-            assert!(!repeats(&policy.for_reads(false), &error), "{error}");
+            assert!(repeats(&policy.idempotent_if(true), &error), "{error}");
+            assert!(!repeats(&policy.idempotent_if(false), &error), "{error}");
         }
     }
 
@@ -312,7 +312,7 @@ mod tests {
         for (max_tries, calls) in [(0, 1), (1, 1), (2, 2), (5, 5)] {
             let policy = RetryPolicy::default().max_tries(max_tries);
             let mut tries = 1;
-            while policy.decide(tries, now, now, &error, rng).is_some() {
+            while policy.next_delay(tries, now, now, &error, rng).is_some() {
                 tries += 1;
             }
             assert_eq!(tries, calls, "max_tries {max_tries}");
@@ -331,7 +331,7 @@ mod tests {
             .jitter(0.0);
         let rng = &mut Rng::with_seed(1);
         let waits: Vec<_> = (1..6)
-            .map(|tries| policy.decide(tries, now, now, &error, rng).unwrap().as_millis())
+            .map(|tries| policy.next_delay(tries, now, now, &error, rng).unwrap().as_millis())
             .collect();
         assert_eq!(waits, [10, 20, 40, 55, 55]);
     }
@@ -345,7 +345,7 @@ mod tests {
         for (jitter, least) in [(0.5, 50), (1.0, 0), (7.0, 0), (-1.0, 100), (f64::NAN, 100)] {
             let policy = RetryPolicy::default().base_delay(base).jitter(jitter);
             let waits: Vec<_> =
-                (0..1_000).map(|_| policy.decide(1, now, now, &error, rng).unwrap()).collect();
+                (0..1_000).map(|_| policy.next_delay(1, now, now, &error, rng).unwrap()).collect();
             let least = Duration::from_millis(least);
             assert!(waits.iter().all(|wait| (least..=base).contains(wait)), "jitter {jitter}");
             assert!(waits.iter().any(|wait| *wait < least + Duration::from_millis(5)), "{jitter}");
@@ -365,7 +365,7 @@ mod tests {
         let rng = &mut Rng::with_seed(1);
         let mut waits_at = |ms| {
             let now = started + Duration::from_millis(ms);
-            policy.decide(1, started, now, &error, rng).is_some()
+            policy.next_delay(1, started, now, &error, rng).is_some()
         };
         assert!(waits_at(0));
         assert!(waits_at(899));
@@ -373,7 +373,7 @@ mod tests {
         assert!(!waits_at(5_000));
         // The caller has read the clock in the wrong order.
         let later = started + Duration::from_secs(9);
-        assert!(policy.decide(1, later, started, &error, rng).is_some());
+        assert!(policy.next_delay(1, later, started, &error, rng).is_some());
     }
 
     #[test]
@@ -388,13 +388,13 @@ mod tests {
             .max_delay(Duration::MAX)
             .deadline(Duration::MAX);
         for tries in [0, 1, 2, 31, 32, 33, 64, 65, 1_000_000, u32::MAX - 1] {
-            let wait = policy.decide(tries, now, now, &error, rng).unwrap();
+            let wait = policy.next_delay(tries, now, now, &error, rng).unwrap();
             assert!(wait <= Duration::from_secs(5), "{tries}: {wait:?}");
             // The sum of the delay and the elapsed time saturates at the deadline.
-            assert_eq!(widest.decide(tries, now, now, &error, rng), None);
+            assert_eq!(widest.next_delay(tries, now, now, &error, rng), None);
         }
-        assert_eq!(policy.decide(u32::MAX, now, now, &error, rng), None);
+        assert_eq!(policy.next_delay(u32::MAX, now, now, &error, rng), None);
         let zero = policy.base_delay(Duration::ZERO);
-        assert_eq!(zero.decide(9, now, now, &error, rng), Some(Duration::ZERO));
+        assert_eq!(zero.next_delay(9, now, now, &error, rng), Some(Duration::ZERO));
     }
 }

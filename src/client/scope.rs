@@ -9,7 +9,7 @@ use crate::client::chroot::Chroot;
 use crate::client::identities::Identities;
 use crate::client::op::CreateMode;
 use crate::client::retry::RetryPolicy;
-use crate::client::rules::reread::{Coverage, Reread, RereadReason, SessionConnection};
+use crate::client::rules::reread::{Reread, RereadReason, SessionConnection, WatchCoverage};
 use crate::client::rules::retry::{Binding, RefusalBackoff, RetryPacer};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
@@ -19,7 +19,7 @@ use crate::path;
 use crate::proto::acl::Acl;
 use crate::session::state::SessionState;
 
-/// The settings that may differ between the handles of one client, and the state that they share.
+/// A handle's own settings, and a reference to the state that all handles of the client share.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) shared: Arc<Shared>,
@@ -29,14 +29,14 @@ pub(crate) struct Scope {
     pub(crate) when_full: WhenFull,
     pub(crate) max_request: usize,
     pub(crate) max_reply: usize,
-    /// The session that the handle is bound to, if any.
-    pub(crate) pin: Option<u64>,
-    /// The pipeline whose requests must all use one connection, if any.
+    /// The epoch of the session that the handle is bound to, if any.
+    pub(crate) pinned_epoch: Option<u64>,
+    /// Set if this handle is a pipeline: all its requests must use one connection.
     pub(crate) pipeline: Option<Arc<Pipeline>>,
     pub(crate) retry: RetryPolicy,
     /// The mode of parents that are created implicitly.
-    pub(crate) parents: CreateMode,
-    /// The ACL of such parents, in place of the open ACL.
+    pub(crate) parent_mode: CreateMode,
+    /// The ACL that implicitly created parents get instead of the open ACL.
     pub(crate) parent_acl: Option<Arc<[Acl]>>,
 }
 
@@ -48,17 +48,18 @@ pub enum WhenFull {
     #[default]
     Wait,
     /// Fails at once with [`Error::Busy`]. [`Client::get_many`], [`Client::walk`],
-    /// [`Client::write_many`] and [`Client::delete_recursive`] do so only at their start. Later,
-    /// their own requests may have reached the limit, so they wait.
+    /// [`Client::write_many`] and [`Client::delete_recursive`] fail this way only before their
+    /// first request. After that they wait, because their own requests may be what fills the limit.
     Fail,
 }
 
 impl Scope {
-    /// Returns the session that a request made now belongs to.
+    /// Returns the epoch of the current session. Fails if the client has ended, or if the handle is
+    /// bound to an earlier session.
     pub(super) fn check_session(&self, op: &'static str, path: &str) -> Result<u64> {
         let (epoch, state) = self.shared.epoch_and_state();
-        if self.pin.is_some_and(|pin| pin != epoch) {
-            // Also if the client ended with its session: `ExpiryPolicy::Close`.
+        if self.pinned_epoch.is_some_and(|pin| pin != epoch) {
+            // Report the expiry even if it has also closed the client (`ExpiryPolicy::Close`).
             return Err(Error::SessionExpired { sent: false, at: At::new(op, path) });
         }
         if state.is_terminal() { Err(self.ended_error(op, path)) } else { Ok(epoch) }
@@ -83,7 +84,7 @@ impl Scope {
     }
 
     pub(crate) fn binding(&self) -> Binding {
-        Binding { is_pinned: self.pin.is_some(), is_pipeline: self.pipeline.is_some() }
+        Binding { is_pinned: self.pinned_epoch.is_some(), is_pipeline: self.pipeline.is_some() }
     }
 
     /// See [`Binding::is_retryable`].
@@ -91,9 +92,9 @@ impl Scope {
         self.binding().is_retryable(error)
     }
 
-    /// See [`Binding::is_renewed_after`].
-    pub(crate) fn is_renewed_after(&self, error: &Error) -> bool {
-        self.binding().is_renewed_after(error)
+    /// See [`Binding::survives_expiry`].
+    pub(crate) fn survives_expiry(&self, error: &Error) -> bool {
+        self.binding().survives_expiry(error)
     }
 
     /// Asks `pacer` for the backoff before the next request, and adds jitter to it.
@@ -104,12 +105,12 @@ impl Scope {
 
     /// Returns this handle's session and the client's latest connection.
     pub(crate) fn connection(&self) -> SessionConnection {
-        let epoch = self.pin.unwrap_or_else(|| self.shared.epoch_and_state().0);
+        let epoch = self.pinned_epoch.unwrap_or_else(|| self.shared.epoch_and_state().0);
         SessionConnection { epoch, number: self.shared.connection() }
     }
 
     /// Schedules the next read of a node that was read just now.
-    pub(crate) fn schedule_reread(&self, coverage: Coverage) -> Reread {
+    pub(crate) fn schedule_reread(&self, coverage: WatchCoverage) -> Reread {
         Reread::after_read(coverage, self.connection(), Instant::now())
     }
 
@@ -118,7 +119,8 @@ impl Scope {
         reread.reason(has_event, self.connection(), Instant::now())
     }
 
-    /// Returns the ACL of the parents of a node whose ACL is `node_acl`.
+    /// Returns the ACL for a node's missing parents. That is `node_acl`, unless it is open and the
+    /// handle has a parent ACL.
     pub(crate) fn acl_of_parents<'a>(&'a self, node_acl: &'a [Acl]) -> &'a [Acl] {
         match &self.parent_acl {
             Some(parent_acl) if node_acl == [Acl::open()] => parent_acl,
@@ -133,7 +135,7 @@ impl Scope {
 }
 
 impl Client {
-    /// Returns another handle, with the scope that `change` has changed.
+    /// Clones this handle, and applies `change` to the clone's scope.
     pub(super) fn scoped(&self, change: impl FnOnce(&mut Scope)) -> Self {
         let mut other = self.clone();
         change(Arc::make_mut(&mut other.scope));
@@ -169,7 +171,7 @@ impl Client {
     #[must_use = "the handle itself stays as it is"]
     pub fn with_chroot(&self, path: &str) -> Result<Self> {
         path::validate(path).map_err(|why| Error::invalid("with_chroot", path, why))?;
-        Ok(self.scoped(|scope| scope.chroot = scope.chroot.below(path)))
+        Ok(self.scoped(|scope| scope.chroot = scope.chroot.nested(path)))
     }
 
     /// Returns a handle that creates missing parents as container nodes. The server deletes a
@@ -181,8 +183,9 @@ impl Client {
     /// with this handle, [`create_with_parents`](Self::create_with_parents), and
     /// [`ensure_path`](Self::ensure_path), which creates the last node as a container too. Nodes
     /// that hold data, such as counters and barriers, are still persistent. A semaphore's node is
-    /// re-created with its limit. A queue creates the node for its items as a persistent one too,
-    /// because their names would repeat below a new one: do not create it with this handle.
+    /// re-created with its limit. A queue also creates the parent of its items as a persistent
+    /// node, because item names would repeat if that parent were re-created. So do not create that
+    /// parent yourself with this handle.
     ///
     /// Servers before 3.5.1 have no containers, and close the connection when asked for one. There,
     /// the client creates persistent parents.
@@ -199,7 +202,7 @@ impl Client {
     #[must_use = "the handle itself stays as it is"]
     #[doc(alias("creatingParentContainersIfNeeded"))]
     pub fn with_container_parents(&self) -> Self {
-        self.scoped(|scope| scope.parents = CreateMode::Container)
+        self.scoped(|scope| scope.parent_mode = CreateMode::Container)
     }
 
     /// Returns a handle that creates missing parents with `acl` instead of the open ACL. A parent's
@@ -226,7 +229,7 @@ impl Client {
     }
 
     pub(crate) fn with_persistent_parents(&self) -> Self {
-        self.scoped(|scope| scope.parents = CreateMode::Persistent)
+        self.scoped(|scope| scope.parent_mode = CreateMode::Persistent)
     }
 
     /// Returns the path on the server that this handle uses as its root; "/" if it has no chroot.
@@ -237,8 +240,8 @@ impl Client {
         }
     }
 
-    /// Returns a handle for requests that depend on the ones before them. If a request is lost with
-    /// its connection, or was never sent, none of the requests after it is applied.
+    /// Returns a handle on which each request depends on all earlier requests. If a request is lost
+    /// with its connection, or was never sent, none of the requests after it is applied.
     ///
     /// ZooKeeper performs the requests of one connection in order. Normally, when the connection is
     /// lost, the requests in flight fail, and those that were not sent yet are sent on the next
@@ -252,7 +255,7 @@ impl Client {
     /// operation that the *server* refuses: if those after it must not be applied either, use a
     /// [`transaction`](Self::transaction). [Recipes](crate::recipes) created with this handle
     /// reconnect as usual, and so do [`create_protected`](Self::create_protected) and the
-    /// background of [`delete_guaranteed`](Self::delete_guaranteed).
+    /// background retries of [`delete_guaranteed`](Self::delete_guaranteed).
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

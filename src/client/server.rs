@@ -72,11 +72,11 @@ fn query(
     security: &Security,
 ) -> Result<String> {
     if word.len() != 4 || !word.bytes().all(|b| b.is_ascii_alphabetic()) {
-        return Err(invalid(format!("{word:?} is not a four-letter word")));
+        return Err(invalid_argument(format!("{word:?} is not a four-letter word")));
     }
-    let parsed = ConnectString::parse(server).map_err(invalid)?;
+    let parsed = ConnectString::parse(server).map_err(invalid_argument)?;
     let [host] = parsed.hosts.as_slice() else {
-        return Err(invalid("expected exactly one server: host[:port]".into()));
+        return Err(invalid_argument("expected exactly one server: host[:port]".into()));
     };
     let deadline = deadline_after(timeout);
     let answer = match address {
@@ -89,7 +89,7 @@ fn query(
     })
 }
 
-fn invalid(why: String) -> Error {
+fn invalid_argument(why: String) -> Error {
     Error::invalid("four_letter_word", "", why)
 }
 
@@ -103,8 +103,8 @@ impl ClientBuilder {
     /// # Blocking
     /// Up to the connect timeout, plus the time to resolve the host name.
     pub fn four_letter_word(&self, word: &str) -> Result<String> {
-        let parsed = ConnectString::parse(&self.connect_string).map_err(invalid)?;
-        let security = self.security(parsed.is_secure, &self.label()).map_err(invalid)?;
+        let parsed = ConnectString::parse(&self.connect_string).map_err(invalid_argument)?;
+        let security = self.security(parsed.is_secure, &self.label()).map_err(invalid_argument)?;
         query(&self.connect_string, None, word, self.connect_timeout, &security)
     }
 }

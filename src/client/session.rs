@@ -35,7 +35,7 @@ impl Client {
         if matches!(state, SessionState::Connecting | SessionState::Expired) {
             return Err(Error::SessionExpired { sent: false, at: At::new("session", "") });
         }
-        let pinned = self.scoped(|scope| scope.pin = Some(epoch));
+        let pinned = self.scoped(|scope| scope.pinned_epoch = Some(epoch));
         // The id and the epoch are read separately: if the epoch has changed, the id may belong to
         // the next session.
         let lease = self.shared().lease();
@@ -73,10 +73,10 @@ impl Client {
     /// credentials to [`ClientBuilder::attach`](crate::ClientBuilder::attach), in this process or
     /// another one, to continue the session. Watches are not transferred.
     ///
-    /// What was dropped before, such as the guard of a lock, is released first. If no server
-    /// confirms that within the close timeout, its node remains in the session. So do the nodes of
-    /// everything that is still held or waited for. End such waits first, for example with
-    /// [`Lock::cancel`](crate::recipes::Lock::cancel).
+    /// First finishes the clean-up of dropped objects, such as lock guards. If no server confirms a
+    /// clean-up within the close timeout, its node remains in the session. The nodes of locks and
+    /// other recipes that are still held or awaited remain too. End such waits first, for example
+    /// with [`Lock::cancel`](crate::recipes::Lock::cancel).
     ///
     /// # Errors
     /// The client keeps running, unless it is already closed.
@@ -109,7 +109,8 @@ pub struct Session {
     client: Client,
     id: i64,
     lease: Arc<SessionLease>,
-    /// While this exists, only replies of the leader extend the lease.
+    /// Counts this handle as a user of the lease. While the lease has users, only replies that went
+    /// through the leader extend it.
     _lease_user: Arc<()>,
 }
 
@@ -127,7 +128,8 @@ impl Session {
         match self.id {
             0 => {
                 let id = self.client.shared().session_id();
-                // Checked after reading the id, which may belong to the next session.
+                // Read the id first and check the session afterwards: the id may already belong to
+                // the next session.
                 if self.is_current() { id } else { 0 }
             }
             id => id,
@@ -143,10 +145,10 @@ impl Session {
         self.is_current() && !self.client.shared().is_forked()
     }
 
-    /// Whether this is the client's current session, in the state that was published last.
+    /// Whether this is still the client's current session, according to the last published state.
     fn is_current(&self) -> bool {
         let (epoch, state) = self.client.shared().epoch_and_state();
-        Some(epoch) == self.client.scope().pin
+        Some(epoch) == self.client.scope().pinned_epoch
             && !state.is_terminal()
             && state != SessionState::Expired
     }
@@ -158,7 +160,8 @@ impl Session {
     ///
     /// While a `Session` exists, only the leader's replies extend this time: the replies to writes
     /// and to [heartbeats](crate::ClientBuilder::sync_heartbeats). Before the handle is created,
-    /// any reply extends it. So rely on a new handle once it has created its node.
+    /// any reply extends it. So rely on a new handle only after a write, such as the create of your
+    /// node, has succeeded.
     ///
     /// The margin is for a server that fails after it has replied to this client, but before it has
     /// told the leader that the client is alive. It is sufficient for session timeouts of at least
@@ -169,7 +172,7 @@ impl Session {
         }
         let shared = self.client.shared();
         let until = shared.lease_until()?.checked_sub(session_lease::margin(shared.timeout()));
-        // Checked again: the values may belong to the next session.
+        // Check again: if the session has changed meanwhile, `until` belongs to the next session.
         if self.is_current() { until } else { None }
     }
 
@@ -219,7 +222,7 @@ impl Session {
         &self.lease
     }
 
-    /// Returns the list that is woken when the session is lost.
+    /// Returns the waiters that are woken when the session is lost.
     pub(crate) fn loss_waiters(&self) -> &Waiters {
         &self.lease.waiters
     }
@@ -232,21 +235,23 @@ impl Session {
         }
     }
 
-    /// Whether this feature may be used: no server has answered in this session that it is unknown.
-    pub(crate) fn knows(&self, what: ServerFeature) -> bool {
+    /// Whether the feature may be used. False once a server has rejected it as unknown in this
+    /// session.
+    pub(crate) fn may_use_feature(&self, what: ServerFeature) -> bool {
         !self.client.shared().lacks_feature(what, self.epoch())
     }
 
     /// The number of this session, counted over the life of the client.
     fn epoch(&self) -> u64 {
-        self.client.scope().pin.unwrap_or(u64::MAX)
+        self.client.scope().pinned_epoch.unwrap_or(u64::MAX)
     }
 
-    /// Returns a new handle to the same session. If the session has survived a silence, the new
-    /// handle does not report that loss.
-    pub(crate) fn refreshed(&self) -> Self {
+    /// Returns a new handle to the same session. If this handle reports a loss because no server
+    /// replied in time, but the session has survived, the new handle reports no loss.
+    pub(crate) fn with_current_lease(&self) -> Self {
         let mut lease = self.client.shared().lease();
-        // Checked after reading the lease, which may belong to the next session.
+        // Read the lease first and check the session afterwards: the lease may already belong to
+        // the next session.
         if !self.is_current() {
             lease = Arc::new(SessionLease::ended(Loss::Expired));
         }

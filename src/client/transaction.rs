@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::client::chroot::Chroot;
-use crate::client::deletion::Deletion;
+use crate::client::deletion::DeletedFlag;
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{
     Create, Created, Data, Delete, Encoded, Operation, SetData, Version, server_path,
@@ -57,7 +57,7 @@ enum TransactionMember<'a> {
     CheckHold {
         path: Cow<'a, str>,
         version: Version,
-        deletion: Arc<Deletion>,
+        deletion: Arc<DeletedFlag>,
     },
     Create(Create<'a>),
     Delete(Delete<'a>),
@@ -214,11 +214,11 @@ impl TransactionMember<'_> {
     /// Appends the operation to a request.
     fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberState> {
         let result_kind = self.write(chroot, writer)?;
-        let hold = match self {
+        let deleted_flag = match self {
             Self::CheckHold { deletion, .. } => Some(deletion.clone()),
             _ => None,
         };
-        Ok(MemberState { result_kind, hold, op: self.name(), path: self.path().into() })
+        Ok(MemberState { result_kind, deleted_flag, op: self.name(), path: self.path().into() })
     }
 
     fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<ResultKind> {
@@ -260,7 +260,7 @@ pub(crate) enum ResultKind {
 #[derive(Debug)]
 pub struct MemberState {
     result_kind: ResultKind,
-    hold: Option<Arc<Deletion>>,
+    deleted_flag: Option<Arc<DeletedFlag>>,
     op: &'static str,
     path: Box<str>,
 }
@@ -283,9 +283,9 @@ impl Encode for Transaction<'_> {
         chroot: &Chroot,
         out: &mut Buffer,
     ) -> Result<(Encoded, Self::DecodeState)> {
-        out.make_room(64 * self.members.len());
+        out.reserve_pooled(64 * self.members.len());
         let start = frame::begin_frame(out);
-        header::request_header(out, 0, OpCode::Multi);
+        header::append_request_header(out, 0, OpCode::Multi);
         let mut writer = MultiWriter::new(out);
         let mut decode_state = Vec::with_capacity(self.members.len());
         for member in &self.members {
@@ -307,20 +307,20 @@ impl Operation for Transaction<'_> {
         decode_state: Self::DecodeState,
     ) -> Result<Self::Reply, ReplyError> {
         // If an operation failed, the reply header has no error, and the results contain the codes.
-        // A header with an error refuses the whole request; older servers still send a body with
-        // it.
+        // An error in the header means that the whole request was refused; older servers send a
+        // body even then.
         let header = answer.code;
-        let results = match answer.body.read(multi::results) {
+        let results = match answer.body.read(multi::decode_results) {
             Ok(results) => results,
             Err(_) if header != Code::Ok => return Err(ReplyError::Code(header)),
             Err(error) => return Err(error.into()),
         };
-        if let Some((index, code)) = multi::culprit(&results) {
-            let MemberState { op, path, hold, .. } = decode_state
+        if let Some((index, code)) = multi::find_refused_op(&results) {
+            let MemberState { op, path, deleted_flag, .. } = decode_state
                 .into_iter()
                 .nth(index)
                 .ok_or(ReplyError::Shape("a result for an operation that was not sent"))?;
-            let is_lost = match hold {
+            let is_lost = match deleted_flag {
                 Some(deletion) if matches!(code, Code::NoNode | Code::BadVersion) => {
                     deletion.report();
                     true
@@ -345,9 +345,9 @@ impl Operation for Transaction<'_> {
                 (ResultKind::Check, MultiResult::Check) => Ok(OpResult::Checked),
                 (ResultKind::Delete, MultiResult::Delete) => Ok(OpResult::Deleted),
                 (ResultKind::SetData, MultiResult::SetData(stat)) => Ok(OpResult::DataSet(stat)),
-                // Some servers reply to a create2 as to a create.
+                // `stat` may be `None` even for a create2: some servers omit it.
                 (ResultKind::Create, MultiResult::Create { path, stat }) => {
-                    let path = answer.chroot.up(path);
+                    let path = answer.chroot.to_client_path(path);
                     Ok(OpResult::Created(Created { path, stat, zxid }))
                 }
                 _ => Err(ReplyError::Shape("a result of the wrong kind")),
@@ -368,13 +368,13 @@ impl EncodedTransaction {
     pub(crate) fn new() -> Self {
         let mut frame = Buffer::default();
         frame::begin_frame(&mut frame);
-        header::request_header(&mut frame, 0, OpCode::Multi);
+        header::append_request_header(&mut frame, 0, OpCode::Multi);
         Self { frame, decode_state: Vec::new() }
     }
 
-    /// Returns the size of the request in bytes, without the length of its frame.
+    /// Returns the size of the request in bytes, without the frame's length field.
     pub(crate) fn len(&self) -> usize {
-        self.frame.len() - 4 + multi::EMPTY.len()
+        self.frame.len() - 4 + multi::END_MARKER.len()
     }
 
     /// Returns an upper bound for the size of the reply in bytes. The result of an operation
@@ -391,9 +391,10 @@ impl EncodedTransaction {
         Ok(())
     }
 
-    /// Removes the last operation. `len` is the size that the transaction had without it.
+    /// Removes the last operation. `len` is what [`len`](Self::len) returned before that operation
+    /// was added.
     pub(crate) fn pop(&mut self, len: usize) {
-        self.frame.truncate(len + 4 - multi::EMPTY.len());
+        self.frame.truncate(len + 4 - multi::END_MARKER.len());
         self.decode_state.pop();
     }
 }
@@ -451,7 +452,7 @@ impl<'a> ClientTransaction<'a> {
         mut self,
         path: impl Into<Cow<'a, str>>,
         version: impl Into<Version>,
-        deletion: &Arc<Deletion>,
+        deletion: &Arc<DeletedFlag>,
     ) -> Self {
         let path = path.into();
         let version = version.into();

@@ -50,19 +50,18 @@ pub enum ConnectFailure {
 }
 
 impl ConnectFailure {
-    /// Whether the same attempt may succeed later without a change of the client's or the server's
-    /// settings.
+    /// Whether a later attempt may succeed with the same client and server settings.
     pub(crate) fn is_transient(self) -> bool {
         self == Self::Unreachable
     }
 
     /// Whether the server rejected the client's authentication.
-    pub(crate) fn is_refusal(self) -> bool {
+    pub(crate) fn is_auth_refusal(self) -> bool {
         matches!(self, Self::Credentials | Self::SaslRequired | Self::SaslUnavailable)
     }
 }
 
-/// Lists the hosts and their reasons.
+/// Lists each host with the reason why it failed.
 pub(crate) fn describe_failed_hosts(tried: &[FailedHost]) -> String {
     if tried.is_empty() {
         return "no host answered in time".into();
@@ -83,7 +82,7 @@ pub(crate) fn describe_other_protocol(start: &[u8]) -> String {
 
 /// Describes a refusal of credentials. `schemes` are the schemes that the server may have refused.
 pub(crate) fn describe_refused_scheme(schemes: &[&str]) -> String {
-    // Servers accept any credentials of these two schemes.
+    // Servers never refuse `digest` or `ip` credentials, so suspect the other schemes first.
     let mut suspects = schemes.to_vec();
     suspects.retain(|scheme| !matches!(*scheme, "digest" | "ip"));
     let suspects = if suspects.is_empty() { schemes } else { &suspects };

@@ -165,7 +165,9 @@ fn missing_and_existing_nodes_are_told_apart() {
 
 #[test]
 fn last_attempt_does_not_hide_that_an_earlier_one_was_sent() {
-    let after = |last: Error| last.after(Some(Error::ConnectionLoss { sent: true, at: at() }));
+    let after = |last: Error| {
+        last.with_earlier_attempt(Some(Error::ConnectionLoss { sent: true, at: at() }))
+    };
     let closed = after(Error::Closed { sent: false, at: at() });
     assert!(matches!(closed, Error::Closed { sent: true, .. }), "{closed:?}");
     let throttled = after(refused(Code::ThrottledOp));
@@ -188,14 +190,14 @@ fn only_what_is_no_longer_held_is_lost() {
     assert!(!Error::Recipe { why: RecipeError::Cancelled, at: at() }.is_lost());
     for is_lost in [false, true] {
         let error =
-            Error::Transaction { index: 0, code: Code::NoNode, at: at().with_lost(is_lost) };
+            Error::Transaction { index: 0, code: Code::NoNode, at: at().with_hold_lost(is_lost) };
         assert_eq!(error.is_lost(), is_lost);
     }
 }
 
 #[test]
 fn call_continues_in_the_background_unless_its_session_or_client_has_ended() {
-    let applied = |error: Error| error.continued().applied();
+    let applied = |error: Error| error.continued_in_background().applied();
     assert_eq!(applied(Error::Timeout { sent: false, at: at() }), Applied::Unknown);
     assert_eq!(applied(Error::SessionExpired { sent: false, at: at() }), Applied::No);
     assert_eq!(applied(Error::Closed { sent: false, at: at() }), Applied::No);
@@ -203,7 +205,7 @@ fn call_continues_in_the_background_unless_its_session_or_client_has_ended() {
 
 #[test]
 fn error_that_is_moved_to_another_call_stays_unsure() {
-    let moved = refused(Code::NoNode).unsure().moved_to(At::new("acquire", "/lock"));
+    let moved = refused(Code::NoNode).mark_maybe_applied().with_at(At::new("acquire", "/lock"));
     assert_eq!(moved.to_string(), "acquire /lock: no node");
     assert_eq!(moved.applied(), Applied::Unknown);
 }

@@ -1,5 +1,5 @@
-//! The functions that the counting gates in `scripts/bench/gates` call. They are not part of the
-//! API.
+//! Entry points for the instruction-count benchmarks in `scripts/bench/gates`. They are not part of
+//! the API.
 //!
 //! They perform the single steps of a request like the client does, but without threads, sockets or
 //! the kernel. The cost of each step can thus be counted exactly, in instructions.
@@ -49,7 +49,7 @@ impl Codec {
         Encode::encode(&mut op, &self.0, &mut out).map_or(0, |_| out.len())
     }
 
-    /// Decodes the reply to a get, without its header, and returns the length of the data.
+    /// Decodes the body of a `getData` reply, and returns the length of the data.
     pub fn got(&self, body: &[u8]) -> usize {
         let op = OpCode::GetData;
         let body = Body::copy_of(op, body);

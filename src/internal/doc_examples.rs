@@ -1,4 +1,4 @@
-//! The server of the examples in the documentation. No stability is promised.
+//! Starts the server that the documentation's examples connect to. No stability is promised.
 
 /// Starts a server that runs until the process ends, and returns its connect string. Without the
 /// feature `testing` it returns `None`, and the example is only compiled.

@@ -140,7 +140,7 @@ fn sequence_reads_what_the_server_prints_around_the_wrap() {
         ("-000000001", -1),
     ] {
         assert_eq!(parse_sequence(text), Some(sequence), "{text}");
-        assert_eq!(sequence_cuts(&format!("x{text}")).last(), Some(("x", sequence)), "{text}");
+        assert_eq!(sequence_splits(&format!("x{text}")).last(), Some(("x", sequence)), "{text}");
     }
 }
 
@@ -197,7 +197,7 @@ proptest! {
         let text = format!("{sequence:010}");
         prop_assert_eq!(parse_sequence(&text), Some(sequence));
         let created = format!("{prefix}{text}");
-        prop_assert!(sequence_cuts(&created).any(|cut| cut == (prefix.as_str(), sequence)));
+        prop_assert!(sequence_splits(&created).any(|cut| cut == (prefix.as_str(), sequence)));
         if !prefix.ends_with('-') {
             let read = (sequence_prefix(&created), super::sequence(&created));
             // The one case that cannot be told from the name alone.

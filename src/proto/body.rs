@@ -1,8 +1,8 @@
 //! The body of a reply, from the connection to the caller that decodes it.
 //!
 //! A large reply to get_data is stored with its data first, so that the caller gets the data in the
-//! same memory, without moving it. All other replies are stored as received. Only this file
-//! distinguishes the two: the session creates a [`Body`], and [`read`](Body::read) and
+//! same memory, without moving it. All other replies are stored as received. Only this file knows
+//! the two layouts: the session creates a [`Body`], and [`read`](Body::read) and
 //! [`into_data`](Body::into_data) work with both.
 
 use std::borrow::Cow;
@@ -23,7 +23,8 @@ enum Storage<'a> {
     Owned(Buffer),
     /// The bytes as received, in a buffer with other replies.
     Borrowed(&'a [u8]),
-    /// The bytes with the first four, the length of the data, moved to the end.
+    /// The received bytes, rotated so that the data comes first and its four-byte length field
+    /// last.
     DataFirst(Box<[u8]>),
 }
 
@@ -53,11 +54,11 @@ impl<'a> Body<'a> {
         &self,
         decode: impl FnOnce(&[u8]) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
-        decode(&self.as_written())
+        decode(&self.as_received())
     }
 
     /// Returns the bytes in the order in which they were received.
-    pub(crate) fn as_written(&self) -> Cow<'_, [u8]> {
+    pub(crate) fn as_received(&self) -> Cow<'_, [u8]> {
         match &self.0 {
             Storage::Owned(buffer) => Cow::Borrowed(buffer),
             Storage::Borrowed(bytes) => Cow::Borrowed(bytes),
@@ -73,7 +74,7 @@ impl<'a> Body<'a> {
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         match self.0 {
             Storage::Owned(mut buffer) if Buffer::is_large(&buffer) => std::mem::take(&mut *buffer),
-            _ => self.as_written().into_owned(),
+            _ => self.as_received().into_owned(),
         }
     }
 
@@ -82,7 +83,7 @@ impl<'a> Body<'a> {
     pub(crate) fn into_data(self) -> Result<(Option<Vec<u8>>, Stat), DecodeError> {
         let Storage::DataFirst(rotated) = self.0 else {
             let data = |bytes: &[u8]| {
-                let (data, stat) = reply::data(bytes)?;
+                let (data, stat) = reply::decode_data(bytes)?;
                 Ok((data.map(<[u8]>::to_vec), stat))
             };
             return self.read(data);
@@ -101,7 +102,7 @@ impl<'a> Body<'a> {
     }
 }
 
-/// The size of the length field before a buffer.
+/// The size of the length field that precedes a node's data.
 const LENGTH_FIELD_LEN: usize = 4;
 
 #[cfg(test)]
@@ -138,7 +139,7 @@ mod tests {
                 Body::copy_of(OpCode::Reconfig, &bytes),
                 Body::borrowed(&bytes),
             ] {
-                prop_assert_eq!(&*body.as_written(), &*bytes);
+                prop_assert_eq!(&*body.as_received(), &*bytes);
                 prop_assert_eq!(body.into_data()?, (data.clone(), stat));
             }
         }
@@ -173,7 +174,7 @@ mod tests {
     fn only_a_large_reply_gives_its_memory_away() {
         for (len, is_given) in [(100, false), (5_000, true)] {
             let body = Body::copy_of(OpCode::GetChildren, &vec![7; len]);
-            let memory = body.as_written().as_ptr();
+            let memory = body.as_received().as_ptr();
             let bytes = body.into_bytes();
             assert_eq!(bytes.as_ptr() == memory, is_given, "{len}");
         }

@@ -1,12 +1,13 @@
 //! Byte buffers that are reused for requests and replies.
 //!
 //! A request is encoded by its caller and copied into the outgoing stream by the IO thread, which
-//! then drops the buffer. A reply takes the opposite way. So in the long run each thread gets as
-//! many buffers as it passes on. Each thread keeps the buffers that it drops in a pool, and uses
-//! them for its next messages. Once the pools are filled, neither requests nor replies allocate.
+//! then drops the buffer. A reply takes the opposite way. So over time, each thread receives as
+//! many buffers as it hands to other threads. Each thread keeps the buffers that it drops in a
+//! pool, and uses them for its next messages. Once the pools are filled, neither requests nor
+//! replies allocate.
 //!
-//! A pool is limited by size, not by number: a thousand small replies in flight need a thousand
-//! buffers, and a large reply needs none.
+//! A pool limits its total bytes, not its number of buffers: a thousand small replies in flight
+//! need a thousand buffers, and a large reply needs none.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
@@ -16,18 +17,18 @@ use std::ops::{Deref, DerefMut};
 pub struct Buffer(Vec<u8>);
 
 impl Buffer {
-    /// Returns an empty buffer with a capacity of at least `room` bytes.
-    pub(crate) fn with_room(room: usize) -> Self {
+    /// Returns an empty buffer with a capacity of at least `capacity` bytes.
+    pub(crate) fn with_capacity(capacity: usize) -> Self {
         // A large buffer gets its exact size, since it will not be pooled.
-        let mut bytes = if room <= MAX_POOLED_CAPACITY { take_pooled() } else { Vec::new() };
-        bytes.reserve_exact(room);
+        let mut bytes = if capacity <= MAX_POOLED_CAPACITY { take_pooled() } else { Vec::new() };
+        bytes.reserve_exact(capacity);
         Self(bytes)
     }
 
     /// Reserves space for `more` bytes.
-    pub(crate) fn make_room(&mut self, more: usize) {
+    pub(crate) fn reserve_pooled(&mut self, more: usize) {
         if self.0.capacity() == 0 {
-            *self = Self::with_room(more);
+            *self = Self::with_capacity(more);
         } else {
             self.0.reserve(more);
         }
@@ -35,13 +36,13 @@ impl Buffer {
 
     /// Returns a buffer with a copy of `bytes`.
     pub(crate) fn copy_of(bytes: &[u8]) -> Self {
-        let mut buffer = Self::with_room(bytes.len());
+        let mut buffer = Self::with_capacity(bytes.len());
         buffer.extend_from_slice(bytes);
         buffer
     }
 
-    /// Whether a buffer with these bytes is too large for the pool, so that it is handed to the
-    /// caller.
+    /// Whether `bytes` are too many for a pooled buffer. The caller of the request then gets the
+    /// buffer itself, not a copy.
     pub(crate) fn is_large(bytes: &[u8]) -> bool {
         bytes.len() > MAX_POOLED_CAPACITY
     }
@@ -84,9 +85,9 @@ impl Drop for Buffer {
         // This fails while the thread is exiting. Then the buffer is freed.
         let _ = POOL.try_with(|pool| {
             let mut pool = pool.borrow_mut();
-            if pool.bytes + capacity <= MAX_POOL_BYTES {
+            if pool.total_capacity + capacity <= MAX_POOL_BYTES {
                 bytes.clear();
-                pool.bytes += capacity;
+                pool.total_capacity += capacity;
                 pool.buffers.push(bytes);
             }
         });
@@ -97,7 +98,7 @@ fn take_pooled() -> Vec<u8> {
     let pool = POOL.try_with(|pool| {
         let mut pool = pool.borrow_mut();
         let bytes = pool.buffers.pop()?;
-        pool.bytes = pool.bytes.saturating_sub(bytes.capacity());
+        pool.total_capacity = pool.total_capacity.saturating_sub(bytes.capacity());
         Some(bytes)
     });
     pool.ok().flatten().unwrap_or_default()
@@ -106,11 +107,12 @@ fn take_pooled() -> Vec<u8> {
 /// The buffers that a thread keeps for reuse, and their total capacity.
 struct Pool {
     buffers: Vec<Vec<u8>>,
-    bytes: usize,
+    total_capacity: usize,
 }
 
 thread_local! {
-    static POOL: RefCell<Pool> = const { RefCell::new(Pool { buffers: Vec::new(), bytes: 0 }) };
+    static POOL: RefCell<Pool> =
+        const { RefCell::new(Pool { buffers: Vec::new(), total_capacity: 0 }) };
 }
 
 /// The largest capacity in bytes of a pooled buffer. A larger reply is returned to the caller in
@@ -128,8 +130,8 @@ mod tests {
     fn pool_size() -> (usize, usize) {
         POOL.with(|pool| {
             let pool = pool.borrow();
-            assert_eq!(pool.bytes, pool.buffers.iter().map(Vec::capacity).sum::<usize>());
-            (pool.buffers.len(), pool.bytes)
+            assert_eq!(pool.total_capacity, pool.buffers.iter().map(Vec::capacity).sum::<usize>());
+            (pool.buffers.len(), pool.total_capacity)
         })
     }
 
@@ -138,22 +140,22 @@ mod tests {
         let first = Buffer::copy_of(&[7; 100]);
         let memory = first.as_ptr();
         drop(first);
-        let second = Buffer::with_room(50);
+        let second = Buffer::with_capacity(50);
         assert_eq!(second.as_ptr(), memory);
         assert!(second.is_empty());
     }
 
     #[test]
     fn a_thread_keeps_a_bounded_number_of_bytes() {
-        let many: Vec<_> = (0..3_000).map(|_| Buffer::with_room(200)).collect();
+        let many: Vec<_> = (0..3_000).map(|_| Buffer::with_capacity(200)).collect();
         drop(many);
         let (count, bytes) = pool_size();
         assert!(bytes <= MAX_POOL_BYTES, "{bytes}");
         assert!(count >= 1_000, "{count}");
-        drop(Buffer::with_room(MAX_POOLED_CAPACITY + 1));
+        drop(Buffer::with_capacity(MAX_POOLED_CAPACITY + 1));
         assert_eq!(pool_size(), (count, bytes), "a large one is not kept");
         while POOL.with(|pool| !pool.borrow().buffers.is_empty()) {
-            std::mem::forget(Buffer::with_room(1));
+            std::mem::forget(Buffer::with_capacity(1));
         }
         assert_eq!(pool_size(), (0, 0));
     }
@@ -164,7 +166,7 @@ mod tests {
         let memory = first.as_ptr();
         drop(first);
         let mut second = Buffer::default();
-        second.make_room(50);
+        second.reserve_pooled(50);
         assert_eq!(second.as_ptr(), memory);
     }
 
@@ -172,7 +174,7 @@ mod tests {
     fn room_is_there_once_it_was_made() {
         let mut buffer = Buffer::default();
         for _ in 0..3 {
-            buffer.make_room(3_000);
+            buffer.reserve_pooled(3_000);
             assert!(buffer.capacity() - buffer.len() >= 3_000);
             buffer.extend_from_slice(&[7; 3_000]);
         }
@@ -183,14 +185,14 @@ mod tests {
         // Use a new thread, whose pool is still empty.
         let pool = std::thread::spawn(|| {
             drop(Buffer::default());
-            drop(Buffer::with_room(MAX_POOLED_CAPACITY + 1));
+            drop(Buffer::with_capacity(MAX_POOLED_CAPACITY + 1));
             assert_eq!(pool_size(), (0, 0));
-            let first = Buffer::with_room(MAX_POOLED_CAPACITY);
+            let first = Buffer::with_capacity(MAX_POOLED_CAPACITY);
             let memory = first.as_ptr() as usize;
             drop(first);
-            assert_eq!(Buffer::with_room(MAX_POOLED_CAPACITY).as_ptr() as usize, memory);
+            assert_eq!(Buffer::with_capacity(MAX_POOLED_CAPACITY).as_ptr() as usize, memory);
             let many: Vec<_> = (0..2 * MAX_POOL_BYTES / MAX_POOLED_CAPACITY)
-                .map(|_| Buffer::with_room(MAX_POOLED_CAPACITY))
+                .map(|_| Buffer::with_capacity(MAX_POOLED_CAPACITY))
                 .collect();
             drop(many);
             pool_size()

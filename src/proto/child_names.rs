@@ -1,4 +1,4 @@
-//! The names of a node's children, in the memory of the reply.
+//! The names of a node's children, kept in the buffer that the reply arrived in.
 
 use std::fmt;
 use std::ops::Index;
@@ -8,7 +8,7 @@ use super::jute::{DecodeError, Reader, text};
 /// The names of a node's children, stored together in one buffer.
 ///
 /// A list of 10,000 names takes two allocations. A `Vec<String>` takes 10,000, which costs more
-/// time than the rest of the call. If you need one, use `Vec::from`.
+/// time than the rest of the call. If you need a `Vec<String>`, use `Vec::from`.
 ///
 /// ```no_run
 /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
@@ -29,7 +29,7 @@ pub struct ChildNames {
     spans: Vec<Span>,
 }
 
-/// The position of a name in the text. No reply is larger than 2 GiB.
+/// The position of a name in the text. 32 bits are enough, because no reply exceeds 2 GiB.
 #[derive(Clone, Copy)]
 struct Span {
     start: u32,
@@ -42,14 +42,14 @@ impl Span {
         Some(Self { start: u32::try_from(start).ok()?, end: u32::try_from(end).ok()? })
     }
 
-    fn of(self, text: &str) -> &str {
+    fn name_in(self, text: &str) -> &str {
         text.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
 
     /// The first 16 bytes of the name as a sort key. A shorter name is padded with zeros.
-    fn first(self, text: &str) -> u128 {
+    fn sort_key(self, text: &str) -> u128 {
         let mut first = [0; 16];
-        first.iter_mut().zip(self.of(text).bytes()).for_each(|(to, from)| *to = from);
+        first.iter_mut().zip(self.name_in(text).bytes()).for_each(|(to, from)| *to = from);
         u128::from_be_bytes(first)
     }
 }
@@ -107,7 +107,7 @@ impl ChildNames {
 
     /// Returns the name at `index`, or `None` if there are fewer names.
     pub fn get(&self, index: usize) -> Option<&str> {
-        self.spans.get(index).map(|span| span.of(&self.text))
+        self.spans.get(index).map(|span| span.name_in(&self.text))
     }
 
     /// Returns the first name.
@@ -134,9 +134,9 @@ impl ChildNames {
     pub fn sort(&mut self) {
         let Self { text, spans } = self;
         // Most names differ in their first bytes, which are compared as a number.
-        let mut sorted: Vec<_> = spans.iter().map(|span| (span.first(text), *span)).collect();
+        let mut sorted: Vec<_> = spans.iter().map(|span| (span.sort_key(text), *span)).collect();
         sorted.sort_unstable_by(|(a, one), (b, other)| {
-            a.cmp(b).then_with(|| one.of(text).cmp(other.of(text)))
+            a.cmp(b).then_with(|| one.name_in(text).cmp(other.name_in(text)))
         });
         spans.iter_mut().zip(sorted).for_each(|(span, (_, sorted))| *span = sorted);
     }
@@ -144,7 +144,7 @@ impl ChildNames {
     /// Keeps only the names for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&str) -> bool) {
         let Self { text, spans } = self;
-        spans.retain(|span| keep(span.of(text)));
+        spans.retain(|span| keep(span.name_in(text)));
     }
 }
 
@@ -156,7 +156,7 @@ impl Index<usize> for ChildNames {
     // Only the caller's index can be wrong here.
     #[allow(clippy::indexing_slicing)]
     fn index(&self, index: usize) -> &str {
-        self.spans[index].of(&self.text)
+        self.spans[index].name_in(&self.text)
     }
 }
 
@@ -225,7 +225,7 @@ impl<'a> Iterator for ChildNamesIter<'a> {
     type Item = &'a str;
 
     fn next(&mut self) -> Option<&'a str> {
-        self.spans.next().map(|span| span.of(self.text))
+        self.spans.next().map(|span| span.name_in(self.text))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -235,7 +235,7 @@ impl<'a> Iterator for ChildNamesIter<'a> {
 
 impl DoubleEndedIterator for ChildNamesIter<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.spans.next_back().map(|span| span.of(self.text))
+        self.spans.next_back().map(|span| span.name_in(self.text))
     }
 }
 
@@ -316,7 +316,7 @@ mod tests {
             let mut rest = Vec::new();
             stat.encode(&mut Writer::new(&mut rest));
             let bytes = encode(&names, &rest);
-            let strings = reply::strings(&mut Reader::new(&bytes))?;
+            let strings = reply::decode_strings(&mut Reader::new(&bytes))?;
             let (decoded, after) = ChildNames::decode(bytes, Stat::decode)?;
             prop_assert_eq!(&decoded, &strings[..]);
             prop_assert_eq!(decoded.len(), names.len());
@@ -334,7 +334,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_names_or_an_error(bytes: Vec<u8>) {
-            let strings = reply::strings(&mut Reader::new(&bytes));
+            let strings = reply::decode_strings(&mut Reader::new(&bytes));
             prop_assert_eq!(decode(bytes).map(Vec::from), strings);
         }
     }

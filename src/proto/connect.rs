@@ -105,7 +105,8 @@ impl fmt::Debug for ConnectResponse {
 /// The only version of the protocol so far.
 const PROTOCOL_VERSION: i32 = 0;
 
-/// The version with which ClickHouse Keeper refuses a connection. The other fields mean nothing.
+/// ClickHouse Keeper sends this as the protocol version to refuse a connection. The other fields of
+/// that reply are meaningless.
 const KEEPER_REFUSAL: i32 = 42;
 
 #[cfg(test)]

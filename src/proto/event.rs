@@ -75,8 +75,8 @@ impl<'a> WatcherEvent<'a> {
 /// request.
 ///
 /// The lists are: data, exist, child, persistent, persistent recursive. Only set_watches2 has the
-/// last two. The server first sends the events that were missed since the given zxid, for the first
-/// three lists only, and then the reply.
+/// last two. Before it replies, the server sends the events that the client has missed since the
+/// given zxid. It does that only for the first three lists.
 #[derive(Debug, Default)]
 pub(crate) struct SetWatches {
     lists: [EncodedPaths; 5],
@@ -113,7 +113,7 @@ impl SetWatches {
         }
     }
 
-    /// Returns the size that the body would have with `path` added, as set_watches2.
+    /// Returns the size that a set_watches2 body would have after adding `path`.
     pub(crate) fn len_with(&self, path: &str) -> usize {
         8 + self.lists.iter().map(|list| 4 + list.bytes.len()).sum::<usize>() + 4 + path.len()
     }
@@ -123,7 +123,7 @@ impl SetWatches {
         self.lists.iter().skip(3).any(|list| list.count > 0)
     }
 
-    /// Appends the body of whichever request is needed.
+    /// Appends the body of set_watches2 if there are persistent watches, otherwise of set_watches.
     pub(crate) fn encode(&self, out: &mut Vec<u8>, relative_zxid: i64) {
         let sent = if self.needs_set_watches2() { 5 } else { 3 };
         out.reserve(self.len_with(""));

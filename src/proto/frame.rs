@@ -16,7 +16,7 @@
 
 use zeroize::Zeroize;
 
-use super::header::request_header;
+use super::header::append_request_header;
 use super::jute::{Reader, length, patch_i32};
 use super::opcode::OpCode;
 
@@ -47,10 +47,10 @@ pub(crate) struct FrameBuffer {
     start: usize,
     end: usize,
     /// The number of bytes of an oversized frame that are still to be received.
-    skip: usize,
+    bytes_to_skip: usize,
     max_frame: usize,
     /// The number of reads since the last read that needed more than `NORMAL_CAPACITY`.
-    small_reads: u32,
+    small_read_count: u32,
     /// Whether a read has ever needed more than `INITIAL_CAPACITY`.
     has_outgrown_initial: bool,
 }
@@ -63,14 +63,15 @@ impl FrameBuffer {
             buf: Vec::new(),
             start: 0,
             end: 0,
-            skip: 0,
+            bytes_to_skip: 0,
             max_frame,
-            small_reads: 0,
+            small_read_count: 0,
             has_outgrown_initial: false,
         }
     }
 
-    /// Sets the limit for the next frame, because replies to several requests may be larger.
+    /// Sets the size limit for the next frame. A reply to merged reads has a higher limit than a
+    /// single reply.
     #[inline]
     pub(crate) fn set_max_frame(&mut self, max_frame: usize) {
         self.max_frame = max_frame;
@@ -81,20 +82,20 @@ impl FrameBuffer {
     ///
     /// The first reads get 4 KiB, until one of them needs more. From then on they get at least 16
     /// KiB. For a larger frame, the buffer doubles each time it is nearly full, up to 16 KiB past
-    /// the end of the frame. It never exceeds the larger of 64 KiB and twice the received bytes
-    /// plus 32 KiB, plus one page.
+    /// the end of the frame. Apart from one page for alignment, its size is at most
+    /// `max(64 KiB, 2 × received bytes + 32 KiB)`.
     pub(crate) fn space(&mut self) -> &mut [u8] {
         let held = self.end - self.start;
         self.has_outgrown_initial |= held > 0;
         let doubled = (held + MIN_SPACE).next_power_of_two();
-        let room = match self.front_len() {
+        let room = match self.first_frame_buffered_len() {
             front if front > held => doubled.min(front + MIN_SPACE),
             _ => doubled,
         };
 
-        self.small_reads =
-            if room > NORMAL_CAPACITY { 0 } else { self.small_reads.saturating_add(1) };
-        let max_capacity = if self.small_reads < SHRINK_AFTER_READS {
+        self.small_read_count =
+            if room > NORMAL_CAPACITY { 0 } else { self.small_read_count.saturating_add(1) };
+        let max_capacity = if self.small_read_count < SHRINK_AFTER_READS {
             MAX_BUSY_CAPACITY
         } else {
             MAX_IDLE_CAPACITY
@@ -123,23 +124,23 @@ impl FrameBuffer {
         self.buf.get_mut(self.end..).unwrap_or_default()
     }
 
-    /// Adds the first `n` bytes of the slice that [`FrameBuffer::space`] returned.
+    /// Records that `n` bytes were written to the start of [`FrameBuffer::space`].
     pub(crate) fn filled(&mut self, n: usize) {
         self.end = self.end.saturating_add(n).min(self.buf.len());
         self.has_outgrown_initial |= self.end == self.buf.len();
-        // A large buffer can receive this much in one read, without growing. That also counts as a
-        // read that needed the space.
+        // If one read brought more than the normal capacity, the large buffer is still needed, even
+        // though it did not have to grow.
         if self.end - self.start > NORMAL_CAPACITY {
-            self.small_reads = 0;
+            self.small_read_count = 0;
         }
-        self.discard();
+        self.discard_oversized();
     }
 
     /// Returns the next frame, if it is complete.
     ///
     /// An error is permanent: later calls return it again.
     pub(crate) fn next(&mut self) -> Result<Option<Piece<'_>>, FrameError> {
-        let Some(len) = self.front()? else {
+        let Some(len) = self.first_frame_len()? else {
             return Ok(None);
         };
         let oversize = len > self.max_frame;
@@ -151,20 +152,20 @@ impl FrameBuffer {
         let from = self.start + PREFIX_LEN;
         let to = from + wanted;
         self.start = to;
-        self.skip = len - wanted;
-        self.discard();
+        self.bytes_to_skip = len - wanted;
+        self.discard_oversized();
         let bytes = self.buf.get(from..to).unwrap_or_default();
         Ok(Some(if oversize { Piece::Oversize { head: bytes, len } } else { Piece::Frame(bytes) }))
     }
 
     /// Overwrites the frames that were returned, because one of them contained a secret.
-    pub(crate) fn forget_returned(&mut self) {
+    pub(crate) fn zeroize_returned_frames(&mut self) {
         self.buf.get_mut(..self.start).unwrap_or_default().zeroize();
     }
 
     /// Whether the stream is between two frames, so that it could end here.
     pub(crate) fn is_empty(&self) -> bool {
-        self.start == self.end && self.skip == 0
+        self.start == self.end && self.bytes_to_skip == 0
     }
 
     /// Whether the received bytes start with a TLS alert, which means that the port requires TLS.
@@ -173,7 +174,7 @@ impl FrameBuffer {
     }
 
     /// Returns the length of the first frame, if it has arrived.
-    fn front(&self) -> Result<Option<usize>, FrameError> {
+    fn first_frame_len(&self) -> Result<Option<usize>, FrameError> {
         let held = self.buf.get(self.start..self.end).unwrap_or_default();
         match Reader::new(held).i32() {
             Ok(len) => match usize::try_from(len) {
@@ -186,8 +187,8 @@ impl FrameBuffer {
 
     /// Returns the number of bytes that the first frame takes in the buffer, including its length
     /// field.
-    fn front_len(&self) -> usize {
-        match self.front() {
+    fn first_frame_buffered_len(&self) -> usize {
+        match self.first_frame_len() {
             Ok(Some(len)) if len > self.max_frame => PREFIX_LEN + OVERSIZE_HEAD_LEN,
             Ok(Some(len)) => PREFIX_LEN + len,
             _ => PREFIX_LEN,
@@ -195,10 +196,10 @@ impl FrameBuffer {
     }
 
     /// Discards the received bytes of an oversized frame.
-    fn discard(&mut self) {
-        let skipped = self.skip.min(self.end - self.start);
+    fn discard_oversized(&mut self) {
+        let skipped = self.bytes_to_skip.min(self.end - self.start);
         self.start += skipped;
-        self.skip -= skipped;
+        self.bytes_to_skip -= skipped;
     }
 }
 
@@ -206,7 +207,7 @@ impl std::fmt::Debug for FrameBuffer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("FrameBuffer")
             .field("held", &(self.end - self.start))
-            .field("skip", &self.skip)
+            .field("skip", &self.bytes_to_skip)
             .field("capacity", &self.buf.len())
             .field("max_frame", &self.max_frame)
             .finish()
@@ -214,14 +215,14 @@ impl std::fmt::Debug for FrameBuffer {
 }
 
 /// Appends the complete frame of a request. Its xid is 0 until it is sent.
-pub(crate) fn request(out: &mut Vec<u8>, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) {
+pub(crate) fn append_request(out: &mut Vec<u8>, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) {
     let start = begin_frame(out);
-    request_header(out, 0, op);
+    append_request_header(out, 0, op);
     body(out);
     end_frame(out, start);
 }
 
-/// Changes the opcode of an encoded request to another one with the same body.
+/// Replaces the opcode of an encoded request. Both opcodes must have the same body format.
 pub(crate) fn set_op(request: &mut [u8], op: OpCode) {
     patch_i32(request, PREFIX_LEN + 4, op.raw());
 }
@@ -242,25 +243,26 @@ pub(crate) fn end_frame(out: &mut [u8], start: usize) {
 /// The size of the length field before each frame.
 const PREFIX_LEN: usize = 4;
 /// The size of the length field and the request header before the body of a request.
-pub(crate) const HEADER: usize = PREFIX_LEN + 8;
-/// The part of an oversized frame that is returned: a reply header.
+pub(crate) const REQUEST_BODY_OFFSET: usize = PREFIX_LEN + 8;
+/// How many bytes of an oversized frame are returned: enough for the reply header.
 const OVERSIZE_HEAD_LEN: usize = super::header::ReplyHeader::LEN;
 /// The minimum space for a read. With less, there would be more system calls.
 const MIN_SPACE: usize = 16 * 1024;
-/// The received bytes are moved to the start of a page. Some CPUs (including AMD's Zen 3) copy
-/// several times more slowly from the kernel to memory that starts 16 bytes after a page boundary,
-/// where large allocations start. For a reply of 512 KiB, the copy then takes 240 µs instead of 50.
+/// The received bytes are moved to the start of a page. Large allocations start 16 bytes after a
+/// page boundary, and on some CPUs (including AMD's Zen 3) the kernel copies to such an address
+/// several times more slowly. For a reply of 512 KiB, the copy then takes 240 µs instead of 50.
 const PAGE_SIZE: usize = 4096;
 /// The initial size. Many clients never read more at once, and memory that is never touched costs
 /// nothing.
 const INITIAL_CAPACITY: usize = 4 * 1024;
-/// The size after the first larger read, enough for thousands of ordinary replies at once.
+/// The buffer's size once it has outgrown `INITIAL_CAPACITY`: enough for thousands of ordinary
+/// replies at once.
 const NORMAL_CAPACITY: usize = 64 * 1024;
 /// The size that the buffer may keep permanently. A larger buffer shrinks to `NORMAL_CAPACITY` after
 /// `SHRINK_AFTER_READS` small reads.
 const MAX_IDLE_CAPACITY: usize = 4 * NORMAL_CAPACITY;
-/// The size that the buffer may keep until then, because a client that reads one large node often
-/// reads several.
+/// The size that the buffer may keep for up to `SHRINK_AFTER_READS` small reads. A client that has
+/// read one large node is likely to read more.
 const MAX_BUSY_CAPACITY: usize = 32 * NORMAL_CAPACITY;
 /// The number of small reads after which a large buffer shrinks.
 const SHRINK_AFTER_READS: u32 = 64;

@@ -15,8 +15,8 @@ pub(crate) const XID_AUTH: i32 = -4;
 pub(crate) struct ReplyHeader {
     /// The xid of the request, or one of the constants of this module.
     pub(crate) xid: i32,
-    /// The last transaction that the server has applied. In notifications, it is -1 before 3.9.0,
-    /// and the transaction of the event since then.
+    /// The last transaction that the server has applied. In a notification, servers since 3.9.0
+    /// send the transaction that caused the event, and older servers send -1.
     pub(crate) zxid: i64,
     /// The error code; 0 means none.
     pub(crate) err: i32,
@@ -27,15 +27,15 @@ impl ReplyHeader {
     pub(crate) const LEN: usize = 16;
 
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        match r.fixed::<{ Self::LEN }>() {
-            Some(bytes) => Self::fields(&mut Reader::new(bytes)),
+        match r.take_array::<{ Self::LEN }>() {
+            Some(bytes) => Self::decode_fields(&mut Reader::new(bytes)),
             // Too short. Decoding field by field reports where the bytes end.
-            None => Self::fields(r),
+            None => Self::decode_fields(r),
         }
     }
 
     #[inline(always)]
-    fn fields(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    fn decode_fields(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self { xid: r.i32()?, zxid: r.i64()?, err: r.i32()? })
     }
 
@@ -48,7 +48,7 @@ impl ReplyHeader {
 }
 
 /// Appends the header of a request.
-pub(crate) fn request_header(out: &mut Vec<u8>, xid: i32, op: OpCode) {
+pub(crate) fn append_request_header(out: &mut Vec<u8>, xid: i32, op: OpCode) {
     let mut w = Writer::new(out);
     w.i32(xid);
     w.i32(op.raw());
@@ -64,14 +64,14 @@ mod tests {
     #[test]
     fn ping_is_a_header_and_nothing_else() {
         let mut out = Vec::new();
-        request_header(&mut out, XID_PING, OpCode::Ping);
+        append_request_header(&mut out, XID_PING, OpCode::Ping);
         assert_eq!(out, unhex("fffffffe0000000b"));
     }
 
     #[test]
     fn close_session_has_a_negative_number() {
         let mut out = Vec::new();
-        request_header(&mut out, 5, OpCode::CloseSession);
+        append_request_header(&mut out, 5, OpCode::CloseSession);
         assert_eq!(out, unhex("00000005fffffff5"));
     }
 

@@ -2,7 +2,7 @@
 //! length, vectors preceded by their count. There are no tags, no padding and no names.
 //!
 //! A length or count of -1 means null. [`Reader`] returns null buffers as `None`, and null strings
-//! and vectors as empty ones, since no record distinguishes the two.
+//! and vectors as empty, since no record treats those differently.
 //!
 //! Source: `BinaryOutputArchive.java`, `BinaryInputArchive.java`.
 
@@ -105,12 +105,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the length of a buffer whose bytes are stored elsewhere.
+    /// Reads only the length field of a buffer. `None` means null.
     pub(crate) fn length(&mut self) -> Result<Option<usize>, DecodeError> {
         self.count("negative buffer length")
     }
 
-    /// Reads the bytes of a buffer whose length is stored elsewhere.
+    /// Reads `len` bytes, without a length field.
     pub(crate) fn bytes(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         self.take(len, "incomplete buffer")
     }
@@ -132,8 +132,8 @@ impl<'a> Reader<'a> {
     /// returned as an empty vector.
     ///
     /// A count that does not fit into the remaining bytes is refused before anything is allocated.
-    /// The initial allocation is at most six times the remaining bytes. That is enough for strings
-    /// of at least four bytes, each of which takes three more words.
+    /// The initial allocation is at most six times the remaining bytes. That is enough for a vector
+    /// of strings: each takes at least four bytes in the message, and three words in the vector.
     pub(crate) fn vector<T>(
         &mut self,
         min_len_of_element: usize,
@@ -146,10 +146,10 @@ impl<'a> Reader<'a> {
         if count > self.remaining() / min_len_of_element.max(1) {
             return Err(DecodeError { what: "vector count larger than its bytes", at });
         }
-        // The capacity is a power of two, as in a growing vector. glibc decides how much memory it
-        // returns to the system by the largest block that it has mapped. With an exact capacity,
-        // the memory of 10,000 names would be returned and faulted in again with every call, which
-        // takes a third of the call's time.
+        // The capacity is a power of two, as in a growing vector. glibc's threshold for returning
+        // memory to the system depends on the largest block that it has mapped. With an exact
+        // capacity, the memory of 10,000 names would be returned and faulted in again with every
+        // call, which takes a third of the call's time.
         let room = count.min(self.remaining() * 3 / size_of::<T>().max(1));
         let mut elements = Vec::with_capacity(room.next_power_of_two());
         for _ in 0..count {
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the next `N` bytes, for a record that consists of integers only. Reading them needs
     /// no further checks. If there are fewer bytes, returns `None` and reads nothing.
-    pub(crate) fn fixed<const N: usize>(&mut self) -> Option<&'a [u8; N]> {
+    pub(crate) fn take_array<const N: usize>(&mut self) -> Option<&'a [u8; N]> {
         let (taken, rest) = self.rest.split_first_chunk()?;
         self.rest = rest;
         self.at += N;
@@ -233,7 +233,9 @@ fn join_surrogates(mut bytes: &[u8]) -> Vec<u8> {
     let mut joined = Vec::with_capacity(bytes.len());
     while let Some((&first, rest)) = bytes.split_first() {
         let pair = bytes.split_first_chunk::<6>();
-        if let Some((pair, rest)) = pair.and_then(|(pair, rest)| Some((surrogates(pair)?, rest))) {
+        if let Some((pair, rest)) =
+            pair.and_then(|(pair, rest)| Some((decode_surrogate_pair(pair)?, rest)))
+        {
             joined.extend_from_slice(pair.encode_utf8(&mut [0; 4]).as_bytes());
             bytes = rest;
         } else {
@@ -245,7 +247,7 @@ fn join_surrogates(mut bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the character for a high and a low surrogate, each encoded in three bytes.
-fn surrogates(bytes: &[u8; 6]) -> Option<char> {
+fn decode_surrogate_pair(bytes: &[u8; 6]) -> Option<char> {
     let [0xED, high @ 0xA0..=0xAF, b @ 0x80..=0xBF, 0xED, low @ 0xB0..=0xBF, d @ 0x80..=0xBF] =
         *bytes
     else {

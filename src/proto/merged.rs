@@ -1,4 +1,4 @@
-//! Reads of several callers in one multi_read.
+//! Merges the reads of several callers into one multi_read.
 //!
 //! ```text
 //! get_data     len xid  4 [path watch]
@@ -6,16 +6,16 @@
 //! its reply    header     { 4 false  0 [data stat] }  { -1 false code [code] }    end
 //! ```
 //!
-//! A read has the same record alone and in a multi_read, and so does its result. So reads are
+//! A read and its result are encoded the same way inside a multi_read as on their own. So reads are
 //! merged, and the reply is split, without decoding the records.
 //!
 //! Source: `MultiOperationRecord.java`, `MultiResponse.java`; `FinalRequestProcessor.java` answers
 //! each read as if it were alone.
 
-use super::frame::{HEADER, begin_frame, end_frame};
-use super::header::request_header;
+use super::frame::{REQUEST_BODY_OFFSET, begin_frame, end_frame};
+use super::header::append_request_header;
 use super::jute::{DecodeError, Reader};
-use super::multi::{EMPTY, MultiWriter, NO_OP};
+use super::multi::{END_MARKER, MultiWriter, NO_OPCODE};
 use super::opcode::OpCode;
 use super::stat::Stat;
 
@@ -24,33 +24,33 @@ pub(crate) fn is_plain_read(op: OpCode, frame: &[u8]) -> bool {
     matches!(op, OpCode::GetData | OpCode::GetChildren) && frame.last() == Some(&0)
 }
 
-/// Adds `read` to the last frame of `out`, which starts at `start`: a plain read, or several that
-/// were merged before.
+/// Merges `read` into the last frame of `out`, which begins at `start`. That frame is either a
+/// plain read or already a multi_read.
 pub(crate) fn merge(out: &mut Vec<u8>, start: usize, read: &[u8]) {
-    if op_of(out.get(start..).unwrap_or_default()) == Some(OpCode::MultiRead) {
-        out.truncate(out.len() - EMPTY.len());
+    if opcode_of(out.get(start..).unwrap_or_default()) == Some(OpCode::MultiRead) {
+        out.truncate(out.len() - END_MARKER.len());
     } else {
         let first = out.split_off(start);
-        out.extend_from_slice(first.get(..HEADER).unwrap_or_default());
+        out.extend_from_slice(first.get(..REQUEST_BODY_OFFSET).unwrap_or_default());
         super::frame::set_op(out.get_mut(start..).unwrap_or_default(), OpCode::MultiRead);
-        append(out, &first);
+        append_record(out, &first);
     }
-    append(out, read);
+    append_record(out, read);
     MultiWriter::new(out).finish();
     end_frame(out, start);
 }
 
-/// Whether `read` equals the last read of the merged frame that starts at `start` in `out`. False
-/// if the frame has only one read.
+/// Whether the multi_read at `out[start..]` ends with a read equal to `read`. False if the frame
+/// there is not a multi_read.
 #[inline]
 pub(crate) fn ends_with(out: &[u8], start: usize, read: &[u8]) -> bool {
     let frame = out.get(start..).unwrap_or_default();
-    if op_of(frame) != Some(OpCode::MultiRead) {
+    if opcode_of(frame) != Some(OpCode::MultiRead) {
         return false;
     }
-    let Some(op) = op_of(read) else { return false };
-    let record = read.get(HEADER..).unwrap_or_default();
-    let before = frame.strip_suffix(EMPTY).and_then(|records| records.strip_suffix(record));
+    let Some(op) = opcode_of(read) else { return false };
+    let record = read.get(REQUEST_BODY_OFFSET..).unwrap_or_default();
+    let before = frame.strip_suffix(END_MARKER).and_then(|records| records.strip_suffix(record));
     // Check for the header that precedes each record in a multi_read. That header cannot be part of
     // a longer path, because a path is UTF-8 and has no byte 0xff.
     let before = before.and_then(|before| before.strip_suffix(&[0, 0xff, 0xff, 0xff, 0xff]));
@@ -58,33 +58,33 @@ pub(crate) fn ends_with(out: &[u8], start: usize, read: &[u8]) -> bool {
 }
 
 /// Appends the record of a read.
-fn append(out: &mut Vec<u8>, read: &[u8]) {
-    let Some(op) = op_of(read) else { return };
+fn append_record(out: &mut Vec<u8>, read: &[u8]) {
+    let Some(op) = opcode_of(read) else { return };
     MultiWriter::new(out).op(op);
-    out.extend_from_slice(read.get(HEADER..).unwrap_or_default());
+    out.extend_from_slice(read.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
 }
 
 /// Returns the frames that were merged into `frame`, each with the xid 0.
 pub(crate) fn separate(frame: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    let mut rest = Reader::new(frame.get(HEADER..).unwrap_or_default());
+    let mut rest = Reader::new(frame.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
     std::iter::from_fn(move || {
         let op = OpCode::from_raw(rest.i32().ok()?)?;
-        rest.bytes(EMPTY.len() - 4).ok()?;
+        rest.bytes(END_MARKER.len() - 4).ok()?;
         let record = rest.rest();
         rest.buffer().ok()?;
         rest.bool().ok()?;
         let record = record.get(..record.len() - rest.remaining())?;
-        let mut single = Vec::with_capacity(HEADER + record.len());
+        let mut single = Vec::with_capacity(REQUEST_BODY_OFFSET + record.len());
         let start = begin_frame(&mut single);
-        request_header(&mut single, 0, op);
+        append_request_header(&mut single, 0, op);
         single.extend_from_slice(record);
         end_frame(&mut single, start);
         Some(single)
     })
 }
 
-fn op_of(frame: &[u8]) -> Option<OpCode> {
-    OpCode::from_raw(Reader::new(frame.get(HEADER - 4..)?).i32().ok()?)
+fn opcode_of(frame: &[u8]) -> Option<OpCode> {
+    OpCode::from_raw(Reader::new(frame.get(REQUEST_BODY_OFFSET - 4..)?).i32().ok()?)
 }
 
 /// The results in the reply to merged reads, one after the other.
@@ -96,7 +96,7 @@ impl<'a> Results<'a> {
     pub(crate) fn new(body: &'a [u8], count: usize) -> Result<Self, DecodeError> {
         let mut rest = Self(Reader::new(body));
         for _ in 0..count {
-            rest.next_of(|_| true)?;
+            rest.next_matching(|_| true)?;
         }
         let header = rest.0.clone();
         rest.0.i32()?;
@@ -107,13 +107,16 @@ impl<'a> Results<'a> {
         Ok(Self(Reader::new(body)))
     }
 
-    /// Returns the error code and the body of the next result, which belongs to a read of the kind
-    /// `op`.
+    /// Returns the error code and the body of the next result. `op` is the opcode of the read that
+    /// it answers.
     pub(crate) fn next(&mut self, op: OpCode) -> Result<(i32, &'a [u8]), DecodeError> {
-        self.next_of(|kind| kind == op)
+        self.next_matching(|kind| kind == op)
     }
 
-    fn next_of(&mut self, fits: impl Fn(OpCode) -> bool) -> Result<(i32, &'a [u8]), DecodeError> {
+    fn next_matching(
+        &mut self,
+        fits: impl Fn(OpCode) -> bool,
+    ) -> Result<(i32, &'a [u8]), DecodeError> {
         let r = &mut self.0;
         let header = r.clone();
         let kind = r.i32()?;
@@ -121,7 +124,7 @@ impl<'a> Results<'a> {
         let err = r.i32()?;
         let body = r.rest();
         match OpCode::from_raw(kind).filter(|op| !done && fits(*op)) {
-            None if kind == NO_OP && !done => return Ok((r.i32()?, &[])),
+            None if kind == NO_OPCODE && !done => return Ok((r.i32()?, &[])),
             // ClickHouse Keeper reports a failed read this way.
             Some(OpCode::GetData | OpCode::GetChildren) if err != 0 => return Ok((err, &[])),
             Some(OpCode::GetData) => {
@@ -151,7 +154,7 @@ mod tests {
 
     fn read(op: OpCode, path: &str) -> Vec<u8> {
         let mut out = Vec::new();
-        frame::request(&mut out, op, |out| {
+        frame::append_request(&mut out, op, |out| {
             let mut w = Writer::new(out);
             w.string(path);
             w.bool(false);
@@ -209,14 +212,14 @@ mod tests {
                     MultiResult::Data(data, stat) => {
                         let (code, body) = given.next(OpCode::GetData)?;
                         prop_assert_eq!(code, 0);
-                        let (own, own_stat) = super::super::reply::data(body)?;
+                        let (own, own_stat) = super::super::reply::decode_data(body)?;
                         prop_assert_eq!((own, own_stat), (data.as_deref(), stat));
                         prop_assert_eq!(body.len(), 4 + data.map_or(0, |d| d.len()) + Stat::LEN);
                     }
                     MultiResult::Children(names) => {
                         let (code, body) = given.next(OpCode::GetChildren)?;
                         prop_assert_eq!(code, 0);
-                        prop_assert_eq!(super::super::reply::children(body)?, names);
+                        prop_assert_eq!(super::super::reply::decode_children(body)?, names);
                     }
                     MultiResult::Error(code) => {
                         prop_assert_eq!(given.next(OpCode::GetData)?, (code, &[][..]));

@@ -19,9 +19,9 @@ use super::opcode::OpCode;
 use super::reply;
 use super::stat::Stat;
 
-/// The end marker of the list. It is the whole body of a request without operations, and of its
-/// reply.
-pub(crate) const EMPTY: &[u8] = &[0xff, 0xff, 0xff, 0xff, 1, 0xff, 0xff, 0xff, 0xff];
+/// The end marker of the list. A request without operations consists of this marker only, and so
+/// does its reply.
+pub(crate) const END_MARKER: &[u8] = &[0xff, 0xff, 0xff, 0xff, 1, 0xff, 0xff, 0xff, 0xff];
 
 /// Encodes the body of a multi request.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl<'a> MultiWriter<'a> {
 
     /// Ends the list of operations.
     pub(crate) fn finish(self) {
-        write_header(&mut Writer::new(self.out), NO_OP, true);
+        write_header(&mut Writer::new(self.out), NO_OPCODE, true);
     }
 }
 
@@ -52,8 +52,8 @@ impl<'a> MultiWriter<'a> {
 pub(crate) enum MultiResult {
     Check,
     Children(Vec<String>),
-    /// A node was created. ZooKeeper replies to create without a stat, and in a transaction also to
-    /// create2. The other kinds return one and are reported as create2 here.
+    /// A node was created. `stat` is `None` for a plain create, and on servers before 3.9 also for
+    /// create2. The results of container and TTL creates always have a stat.
     Create {
         path: String,
         stat: Option<Stat>,
@@ -67,7 +67,7 @@ pub(crate) enum MultiResult {
 }
 
 /// Decodes the reply to multi or multi_read.
-pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
+pub(crate) fn decode_results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
     let mut r = Reader::new(body);
     let mut results = Vec::new();
     loop {
@@ -79,7 +79,7 @@ pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
             return Ok(results);
         }
         results.push(match OpCode::from_raw(op) {
-            None if op == NO_OP => MultiResult::Error(r.i32()?),
+            None if op == NO_OPCODE => MultiResult::Error(r.i32()?),
             Some(OpCode::GetChildren | OpCode::GetData) if err != 0 => MultiResult::Error(err),
             Some(OpCode::Create) => MultiResult::Create { path: r.string()?, stat: None },
             Some(OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
@@ -87,7 +87,7 @@ pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
             }
             Some(OpCode::Check) => MultiResult::Check,
             Some(OpCode::Delete) => MultiResult::Delete,
-            Some(OpCode::GetChildren) => MultiResult::Children(reply::strings(&mut r)?),
+            Some(OpCode::GetChildren) => MultiResult::Children(reply::decode_strings(&mut r)?),
             Some(OpCode::GetData) => {
                 MultiResult::Data(r.buffer()?.map(<[u8]>::to_vec), Stat::decode(&mut r)?)
             }
@@ -100,7 +100,7 @@ pub(crate) fn results(body: &[u8]) -> Result<Vec<MultiResult>, DecodeError> {
 /// Returns the index and the code of the operation that was refused. The operations before it have
 /// the code 0, and the operations after it -2. If all codes are -2, the first operation was
 /// refused.
-pub(crate) fn culprit(results: &[MultiResult]) -> Option<(usize, Code)> {
+pub(crate) fn find_refused_op(results: &[MultiResult]) -> Option<(usize, Code)> {
     let errors = results.iter().enumerate().filter_map(|(index, result)| match result {
         MultiResult::Error(raw) => Some((index, Code::from_raw(*raw))),
         _ => None,
@@ -120,16 +120,16 @@ pub(crate) fn culprit(results: &[MultiResult]) -> Option<(usize, Code)> {
     first.or(any)
 }
 
-/// Returns why a transaction was refused, if it was.
-pub(crate) fn refusal(body: &[u8]) -> Option<Code> {
+/// Returns the error code of a refused transaction, or `None` if it was not refused.
+pub(crate) fn refusal_code(body: &[u8]) -> Option<Code> {
     // The reply to a refused transaction contains only errors, so checking the first result is
     // enough.
     let mut r = Reader::new(body);
-    let is_refused = r.i32() == Ok(NO_OP) && r.bool() == Ok(false);
+    let is_refused = r.i32() == Ok(NO_OPCODE) && r.bool() == Ok(false);
     if !is_refused {
         return None;
     }
-    culprit(&results(body).ok()?).map(|(_, code)| code)
+    find_refused_op(&decode_results(body).ok()?).map(|(_, code)| code)
 }
 
 fn write_header(w: &mut Writer<'_>, op: i32, done: bool) {
@@ -139,7 +139,7 @@ fn write_header(w: &mut Writer<'_>, op: i32, done: bool) {
 }
 
 /// The opcode of an error result, and of the header that ends the list.
-pub(super) const NO_OP: i32 = -1;
+pub(super) const NO_OPCODE: i32 = -1;
 /// The error field of every header without an error.
 const NO_ERR: i32 = -1;
 
@@ -148,7 +148,7 @@ pub(super) mod tests {
     use proptest::prelude::*;
 
     use super::super::frame::{begin_frame, end_frame};
-    use super::super::header::{ReplyHeader, request_header};
+    use super::super::header::{ReplyHeader, append_request_header};
     use super::super::request::{CheckRequest, DeleteRequest};
     use super::super::stat::tests::any_stat;
     use super::*;
@@ -190,7 +190,7 @@ pub(super) mod tests {
                 MultiResult::SetData(stat) => stat.encode(&mut w),
             }
         }
-        write_header(&mut w, NO_OP, true);
+        write_header(&mut w, NO_OPCODE, true);
         out
     }
 
@@ -198,7 +198,7 @@ pub(super) mod tests {
     fn check_and_delete_are_golden() {
         let mut out = Vec::new();
         let start = begin_frame(&mut out);
-        request_header(&mut out, 4, OpCode::Multi);
+        append_request_header(&mut out, 4, OpCode::Multi);
         let mut multi = MultiWriter::new(&mut out);
         let check = CheckRequest { path: "/a", version: 7 };
         let delete = DeleteRequest { path: "/b", version: -1 };
@@ -220,7 +220,7 @@ pub(super) mod tests {
         let mut r = Reader::new(&reply);
         assert_eq!(ReplyHeader::decode(&mut r).unwrap().err, 0);
         let expected = [MultiResult::Error(0), MultiResult::Error(-101)];
-        assert_eq!(results(r.rest()).unwrap(), expected);
+        assert_eq!(decode_results(r.rest()).unwrap(), expected);
     }
 
     fn error(raw: i32) -> MultiResult {
@@ -229,32 +229,32 @@ pub(super) mod tests {
 
     #[test]
     fn the_culprit_is_the_one_with_a_code_of_its_own() {
-        assert_eq!(culprit(&[MultiResult::Check]), None);
+        assert_eq!(find_refused_op(&[MultiResult::Check]), None);
         let results = [error(0), error(-101), error(-2)];
-        assert_eq!(culprit(&results), Some((1, Code::NoNode)));
-        assert_eq!(culprit(&[error(-2), error(-2)]), Some((0, Code::RuntimeInconsistency)));
-        assert_eq!(culprit(&[error(0), error(-2)]), Some((1, Code::RuntimeInconsistency)));
+        assert_eq!(find_refused_op(&results), Some((1, Code::NoNode)));
+        assert_eq!(find_refused_op(&[error(-2), error(-2)]), Some((0, Code::RuntimeInconsistency)));
+        assert_eq!(find_refused_op(&[error(0), error(-2)]), Some((1, Code::RuntimeInconsistency)));
     }
 
     #[test]
     fn refusal_of_a_transaction_is_read_from_its_body() {
-        let refusal = |list: &[MultiResult]| refusal(&encode(list, OpCode::Create2));
-        assert_eq!(refusal(&[error(0), error(-112), error(-2)]), Some(Code::SessionExpired));
-        assert_eq!(refusal(&[MultiResult::Check, MultiResult::Delete]), None);
-        assert_eq!(refusal(&[]), None);
+        let refusal_code = |list: &[MultiResult]| refusal_code(&encode(list, OpCode::Create2));
+        assert_eq!(refusal_code(&[error(0), error(-112), error(-2)]), Some(Code::SessionExpired));
+        assert_eq!(refusal_code(&[MultiResult::Check, MultiResult::Delete]), None);
+        assert_eq!(refusal_code(&[]), None);
     }
 
     #[test]
     fn unknown_kind_of_result_is_an_error_that_says_where() {
         let body = unhex("0000000d0000000000000000630000000000");
-        let error = results(&body).unwrap_err();
+        let error = decode_results(&body).unwrap_err();
         assert_eq!(error.to_string(), "unknown kind of result in a multi reply at byte 9");
     }
 
     #[test]
     fn list_without_an_end_is_an_error() {
-        assert!(results(&[]).is_err());
-        assert!(results(&unhex("0000000d0000000000")).is_err());
+        assert!(decode_results(&[]).is_err());
+        assert!(decode_results(&unhex("0000000d0000000000")).is_err());
     }
 
     fn any_result() -> impl Strategy<Value = MultiResult> {
@@ -284,7 +284,7 @@ pub(super) mod tests {
         ) {
             let mut bytes = encode(&list, container);
             bytes.extend(tail);
-            prop_assert_eq!(results(&bytes)?, list);
+            prop_assert_eq!(decode_results(&bytes)?, list);
         }
 
         #[test]
@@ -293,12 +293,12 @@ pub(super) mod tests {
             cut in 1..9_usize,
         ) {
             let bytes = encode(&list, OpCode::Create2);
-            prop_assert!(results(&bytes[..bytes.len() - cut]).is_err());
+            prop_assert!(decode_results(&bytes[..bytes.len() - cut]).is_err());
         }
 
         #[test]
         fn any_bytes_are_results_or_an_error(bytes: Vec<u8>) {
-            let _ = results(&bytes);
+            let _ = decode_results(&bytes);
         }
 
         #[test]
@@ -309,7 +309,7 @@ pub(super) mod tests {
         ) {
             let mut bytes = encode(&list, OpCode::Create2);
             *at.get_mut(&mut bytes) = byte;
-            let _ = results(&bytes);
+            let _ = decode_results(&bytes);
         }
     }
 }

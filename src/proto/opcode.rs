@@ -74,7 +74,7 @@ impl OpCode {
     }
 
     /// Whether servers before 3.5 lack this operation.
-    pub(crate) const fn is_after_3_4(self) -> bool {
+    pub(crate) const fn needs_server_3_5(self) -> bool {
         matches!(self.raw(), 15..=22 | 103..)
     }
 }

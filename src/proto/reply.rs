@@ -30,51 +30,51 @@ impl AuthInfo {
 }
 
 /// Decodes the reply to create or sync.
-pub(crate) fn path(body: &[u8]) -> Result<String, DecodeError> {
+pub(crate) fn decode_path(body: &[u8]) -> Result<String, DecodeError> {
     Reader::new(body).string()
 }
 
 /// Decodes the reply to create2, create_container or create_ttl.
-pub(crate) fn path_and_stat(body: &[u8]) -> Result<(String, Stat), DecodeError> {
+pub(crate) fn decode_path_and_stat(body: &[u8]) -> Result<(String, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((r.string()?, Stat::decode(&mut r)?))
 }
 
 /// Decodes the reply to exists, set_data or set_acl.
-pub(crate) fn stat(body: &[u8]) -> Result<Stat, DecodeError> {
+pub(crate) fn decode_stat(body: &[u8]) -> Result<Stat, DecodeError> {
     Stat::decode(&mut Reader::new(body))
 }
 
 /// Decodes the reply to get_data or reconfig. The data of a node that was created with null data is
 /// `None`.
-pub(crate) fn data(body: &[u8]) -> Result<(Option<&[u8]>, Stat), DecodeError> {
+pub(crate) fn decode_data(body: &[u8]) -> Result<(Option<&[u8]>, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((r.buffer()?, Stat::decode(&mut r)?))
 }
 
 /// Decodes the reply to get_acl.
-pub(crate) fn acl(body: &[u8]) -> Result<(Vec<Acl>, Stat), DecodeError> {
+pub(crate) fn decode_acl(body: &[u8]) -> Result<(Vec<Acl>, Stat), DecodeError> {
     let mut r = Reader::new(body);
     Ok((Acl::decode_all(&mut r)?, Stat::decode(&mut r)?))
 }
 
 /// Decodes the reply to get_ephemerals or get_children, as a list of strings.
-pub(crate) fn children(body: &[u8]) -> Result<Vec<String>, DecodeError> {
-    strings(&mut Reader::new(body))
+pub(crate) fn decode_children(body: &[u8]) -> Result<Vec<String>, DecodeError> {
+    decode_strings(&mut Reader::new(body))
 }
 
 /// Decodes the reply to get_all_children_number.
-pub(crate) fn count(body: &[u8]) -> Result<i32, DecodeError> {
+pub(crate) fn decode_count(body: &[u8]) -> Result<i32, DecodeError> {
     Reader::new(body).i32()
 }
 
 /// Decodes the reply to who_am_i.
-pub(crate) fn client_infos(body: &[u8]) -> Result<Vec<AuthInfo>, DecodeError> {
+pub(crate) fn decode_auth_infos(body: &[u8]) -> Result<Vec<AuthInfo>, DecodeError> {
     Reader::new(body).vector(AuthInfo::MIN_LEN, AuthInfo::decode)
 }
 
 /// Decodes the reply to add_watch, which has an error code in its body. An empty body means 0.
-pub(crate) fn error_body(body: &[u8]) -> Result<i32, DecodeError> {
+pub(crate) fn decode_error_code(body: &[u8]) -> Result<i32, DecodeError> {
     if body.is_empty() {
         return Ok(0);
     }
@@ -82,7 +82,7 @@ pub(crate) fn error_body(body: &[u8]) -> Result<i32, DecodeError> {
 }
 
 /// Decodes a vector of strings.
-pub(super) fn strings(r: &mut Reader<'_>) -> Result<Vec<String>, DecodeError> {
+pub(super) fn decode_strings(r: &mut Reader<'_>) -> Result<Vec<String>, DecodeError> {
     r.vector(STRING_MIN_LEN, Reader::string)
 }
 
@@ -113,22 +113,22 @@ mod tests {
 
     #[test]
     fn empty_body_is_no_error() {
-        assert_eq!(error_body(&[]), Ok(0));
-        assert_eq!(error_body(&unhex("ffffff9b")), Ok(-101));
-        assert!(error_body(&[0]).is_err());
+        assert_eq!(decode_error_code(&[]), Ok(0));
+        assert_eq!(decode_error_code(&unhex("ffffff9b")), Ok(-101));
+        assert!(decode_error_code(&[0]).is_err());
     }
 
     #[test]
     fn null_lists_are_empty() {
-        assert_eq!(children(&unhex("ffffffff")), Ok(vec![]));
-        assert_eq!(client_infos(&unhex("ffffffff")), Ok(vec![]));
+        assert_eq!(decode_children(&unhex("ffffffff")), Ok(vec![]));
+        assert_eq!(decode_auth_infos(&unhex("ffffffff")), Ok(vec![]));
     }
 
     #[test]
     fn list_that_claims_two_billion_names_is_an_error() {
-        assert!(children(&unhex("7fffffff00000000")).is_err());
-        assert!(client_infos(&unhex("7fffffff00000000")).is_err());
-        assert!(acl(&unhex("7fffffff00000000")).is_err());
+        assert!(decode_children(&unhex("7fffffff00000000")).is_err());
+        assert!(decode_auth_infos(&unhex("7fffffff00000000")).is_err());
+        assert!(decode_acl(&unhex("7fffffff00000000")).is_err());
     }
 
     proptest! {
@@ -143,26 +143,26 @@ mod tests {
             tail: Vec<u8>,
         ) {
             let encoded = body(|w| w.string(&name), &tail);
-            prop_assert_eq!(&path(&encoded)?, &name);
+            prop_assert_eq!(&decode_path(&encoded)?, &name);
 
             let encoded = body(|w| { w.string(&name); record.encode(w) }, &tail);
-            prop_assert_eq!(path_and_stat(&encoded)?, (name, record));
+            prop_assert_eq!(decode_path_and_stat(&encoded)?, (name, record));
 
             let encoded = body(|w| record.encode(w), &tail);
-            prop_assert_eq!(stat(&encoded)?, record);
+            prop_assert_eq!(decode_stat(&encoded)?, record);
 
             let encoded = body(|w| { w.buffer(bytes.as_deref()); record.encode(w) }, &tail);
-            prop_assert_eq!(data(&encoded)?, (bytes.as_deref(), record));
+            prop_assert_eq!(decode_data(&encoded)?, (bytes.as_deref(), record));
 
             let encoded = body(|w| { Acl::encode_all(&list, w); record.encode(w) }, &tail);
-            prop_assert_eq!(acl(&encoded)?, (list, record));
+            prop_assert_eq!(decode_acl(&encoded)?, (list, record));
 
             let encoded = body(|w| write_strings(w, &names), &tail);
-            prop_assert_eq!(&children(&encoded)?, &names);
+            prop_assert_eq!(&decode_children(&encoded)?, &names);
 
             let encoded = body(|w| w.i32(number), &tail);
-            prop_assert_eq!(count(&encoded)?, number);
-            prop_assert_eq!(error_body(&encoded)?, number);
+            prop_assert_eq!(decode_count(&encoded)?, number);
+            prop_assert_eq!(decode_error_code(&encoded)?, number);
         }
 
         #[test]
@@ -176,21 +176,22 @@ mod tests {
                     w.string(user);
                 }
             }, &[]);
-            let read = client_infos(&encoded)?.into_iter().map(|info| (info.scheme, info.user));
+            let read =
+                decode_auth_infos(&encoded)?.into_iter().map(|info| (info.scheme, info.user));
             prop_assert_eq!(read.collect::<Vec<_>>(), infos);
         }
 
         #[test]
         fn any_bytes_are_a_reply_or_an_error(bytes: Vec<u8>) {
-            let _ = path(&bytes);
-            let _ = path_and_stat(&bytes);
-            let _ = stat(&bytes);
-            let _ = data(&bytes);
-            let _ = acl(&bytes);
-            let _ = children(&bytes);
-            let _ = count(&bytes);
-            let _ = client_infos(&bytes);
-            let _ = error_body(&bytes);
+            let _ = decode_path(&bytes);
+            let _ = decode_path_and_stat(&bytes);
+            let _ = decode_stat(&bytes);
+            let _ = decode_data(&bytes);
+            let _ = decode_acl(&bytes);
+            let _ = decode_children(&bytes);
+            let _ = decode_count(&bytes);
+            let _ = decode_auth_infos(&bytes);
+            let _ = decode_error_code(&bytes);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The bodies of requests, which follow the request header, smallest first.
+//! The bodies of requests, which follow the request header. This file lists the smallest first.
 //!
 //! The paths are server paths, with the chroot already added. Nothing is validated here, because
 //! callers validate first.
@@ -309,7 +309,7 @@ mod tests {
 
     use super::super::acl::tests::any_acl;
     use super::super::frame::{begin_frame, end_frame};
-    use super::super::header::{XID_AUTH, request_header};
+    use super::super::header::{XID_AUTH, append_request_header};
     use super::super::opcode::OpCode;
     use super::*;
     use crate::proto::tests::unhex;
@@ -317,7 +317,7 @@ mod tests {
     fn frame(xid: i32, op: OpCode, encode: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
         let mut out = Vec::new();
         let start = begin_frame(&mut out);
-        request_header(&mut out, xid, op);
+        append_request_header(&mut out, xid, op);
         encode(&mut Writer::new(&mut out));
         end_frame(&mut out, start);
         out

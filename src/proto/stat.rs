@@ -14,8 +14,8 @@ use super::jute::{DecodeError, Reader, Writer};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[doc(alias("ZnodeStat"))]
 pub struct Stat {
-    /// The zxid of the transaction that created the node. It is unique: a later node with the same
-    /// path has another one.
+    /// The zxid of the transaction that created the node. A later node with the same path has a
+    /// different `czxid`.
     pub czxid: i64,
     /// The zxid of the transaction that last set the data.
     pub mzxid: i64,
@@ -57,12 +57,12 @@ impl Stat {
 
     /// Returns the time at which the node was created, according to the leader's clock.
     pub fn created(&self) -> SystemTime {
-        since_epoch(self.ctime_ms)
+        time_from_epoch_ms(self.ctime_ms)
     }
 
     /// Returns the time at which the data was last set, according to the leader's clock.
     pub fn modified(&self) -> SystemTime {
-        since_epoch(self.mtime_ms)
+        time_from_epoch_ms(self.mtime_ms)
     }
 
     /// Whether the node is ephemeral: it is deleted when the session that owns it ends.
@@ -73,15 +73,15 @@ impl Stat {
     }
 
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        match r.fixed::<{ Self::LEN }>() {
-            Some(bytes) => Self::fields(&mut Reader::new(bytes)),
+        match r.take_array::<{ Self::LEN }>() {
+            Some(bytes) => Self::decode_fields(&mut Reader::new(bytes)),
             // Too short. Decoding field by field reports where the bytes end.
-            None => Self::fields(r),
+            None => Self::decode_fields(r),
         }
     }
 
     #[inline(always)]
-    fn fields(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    fn decode_fields(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             czxid: r.i64()?,
             mzxid: r.i64()?,
@@ -114,7 +114,7 @@ impl Stat {
 
 /// Converts milliseconds since the epoch to a time. Returns the epoch itself if the system cannot
 /// represent the time.
-fn since_epoch(ms: i64) -> SystemTime {
+fn time_from_epoch_ms(ms: i64) -> SystemTime {
     let distance = Duration::from_millis(ms.unsigned_abs());
     let time =
         if ms < 0 { UNIX_EPOCH.checked_sub(distance) } else { UNIX_EPOCH.checked_add(distance) };

@@ -274,7 +274,7 @@ impl<'a> NodeWrite<'a> {
 pub(super) const INVALID_MULTI_CODE: Code = Code::MarshallingError;
 
 fn supported_opcode(opcode: i32, release: Release) -> Option<OpCode> {
-    OpCode::from_raw(opcode).filter(|op| release > Release::V3_4 || !op.is_after_3_4())
+    OpCode::from_raw(opcode).filter(|op| release > Release::V3_4 || !op.needs_server_3_5())
 }
 
 /// The opcode of the next operation of a multi, or `None` at its end.

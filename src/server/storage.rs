@@ -100,7 +100,7 @@ fn read<T>(
     contents: fn(&mut Reader<'_>) -> Result<T>,
 ) -> std::result::Result<T, String> {
     let mut r = Reader::new(bytes);
-    match (r.fixed(), r.i32()) {
+    match (r.take_array(), r.i32()) {
         (Some(found), Ok(FORMAT_VERSION)) if *found == magic => {}
         (Some(found), Ok(version)) if *found == magic => {
             return Err(format!(

@@ -94,7 +94,7 @@ mod tests {
         answers.fail(lost);
         let ended = answers.each().take(6).map(|ended| match ended {
             BatchOutcome::Reply { code, zxid, body } => {
-                Ok((code, zxid, body.as_written().into_owned()))
+                Ok((code, zxid, body.as_received().into_owned()))
             }
             BatchOutcome::Failed(failure) => Err(failure),
         });

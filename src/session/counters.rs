@@ -52,8 +52,8 @@ impl RequestOutcome {
     /// These replies have their error code in the body.
     fn of_body(op: OpCode, body: &[u8]) -> Self {
         Self::of_code(match op {
-            OpCode::Multi => multi::refusal(body).unwrap_or(Code::Ok),
-            _ => reply::error_body(body).map_or(Code::MarshallingError, Code::from_raw),
+            OpCode::Multi => multi::refusal_code(body).unwrap_or(Code::Ok),
+            _ => reply::decode_error_code(body).map_or(Code::MarshallingError, Code::from_raw),
         })
     }
 

@@ -7,7 +7,7 @@
 //! creates, and asks the server for the real size whenever the sum has grown by an eighth of the
 //! limit.
 
-use crate::proto::frame::HEADER;
+use crate::proto::frame::REQUEST_BODY_OFFSET;
 use crate::proto::jute::{DecodeError, Reader};
 use crate::proto::opcode::OpCode;
 use crate::session::merge::outgoing::split_frame;
@@ -31,7 +31,7 @@ impl Ephemerals {
         while !frames.is_empty() {
             let (frame, rest) = split_frame(frames);
             frames = rest;
-            let mut body = Reader::new(frame.get(HEADER..).unwrap_or_default());
+            let mut body = Reader::new(frame.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
             let added =
                 if op == OpCode::Multi { bytes_of_multi(body) } else { bytes_of_create(&mut body) };
             self.added += added.unwrap_or(0);

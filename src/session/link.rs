@@ -286,7 +286,7 @@ impl<T, W> Link<T, W> {
         body: impl FnOnce(&mut Vec<u8>),
     ) {
         let mut bytes = Vec::new();
-        frame::request(&mut bytes, op, body);
+        frame::append_request(&mut bytes, op, body);
         self.send(&bytes, Sent::new(owner, op), None, now);
     }
 

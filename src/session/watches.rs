@@ -106,7 +106,7 @@ impl<W> Watches<W> {
                     both.push(WatchKind::Persistent.list(), path);
                     both.push(WatchKind::Recursive.list(), path);
                     request.clear();
-                    frame::request(request, OpCode::SetWatches2, |out| both.encode(out, 0));
+                    frame::append_request(request, OpCode::SetWatches2, |out| both.encode(out, 0));
                 }
             },
             Change::Remove { path, watcher_type } => {
@@ -135,7 +135,7 @@ impl<W> Watches<W> {
             Change::Arm(Arming { path, kind, .. }) => {
                 let mode = i32::from(*kind == WatchKind::Recursive);
                 request.clear();
-                frame::request(request, OpCode::AddWatch, |out| {
+                frame::append_request(request, OpCode::AddWatch, |out| {
                     AddWatchRequest { path, mode }.encode(&mut Writer::new(out));
                 });
             }

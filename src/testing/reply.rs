@@ -5,7 +5,7 @@ use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::header::ReplyHeader;
 use crate::proto::jute::{Reader, Writer};
 use crate::proto::merged::Results;
-use crate::proto::multi::EMPTY;
+use crate::proto::multi::END_MARKER;
 use crate::proto::opcode::OpCode;
 
 #[derive(Debug)]
@@ -69,7 +69,7 @@ fn with_results(
     let start = begin_frame(&mut out);
     ReplyHeader { err: 0, ..header }.encode(&mut Writer::new(&mut out));
     write(&mut out, r.rest())?;
-    out.extend_from_slice(EMPTY);
+    out.extend_from_slice(END_MARKER);
     end_frame(&mut out, start);
     Some(out)
 }

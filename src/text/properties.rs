@@ -39,7 +39,7 @@ pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError
         }
         parts.push(part);
         let line = Zeroizing::new(parts.concat());
-        let (name, value) = split(&line);
+        let (name, value) = split_key_value(&line);
         Some(match unescape(name).zip(unescape(value)) {
             Some((name, value)) => {
                 Ok(Property { line: number, name: name.to_string(), value: value.trim().into() })
@@ -49,14 +49,15 @@ pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError
     })
 }
 
-/// Returns the line without its last backslash, if an odd number of backslashes continues it.
+/// If the line ends with an odd number of backslashes, it continues on the next line. Returns it
+/// without the last backslash then, and `None` otherwise.
 fn strip_continuation(line: &str) -> Option<&str> {
     let backslashes = line.bytes().rev().take_while(|b| *b == b'\\').count();
     if backslashes % 2 == 1 { line.strip_suffix('\\') } else { None }
 }
 
 /// Splits at the first separator that is not escaped.
-fn split(line: &str) -> (&str, &str) {
+fn split_key_value(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line.find(|c: char| {
         let ends = !escaped && (matches!(c, '=' | ':') || c.is_whitespace());

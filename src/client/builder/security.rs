@@ -42,7 +42,7 @@ impl ClientBuilder {
         Arc::new(Label::new(self.name.clone()))
     }
 
-    /// Checks the settings, and reads their files.
+    /// Checks the SASL and TLS settings, and reads the files that they name.
     #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
     pub(in crate::client) fn security(
         &self,

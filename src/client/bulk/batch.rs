@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::vec;
 
-use crate::client::call::pending::{WaitOutcome, failure_to_error, give_up, wait};
+use crate::client::call::pending::{WaitOutcome, abandon_request, failure_to_error, wait};
 use crate::client::call::read::Read;
 use crate::client::call::submit::{Admission, check_len};
 use crate::client::call::{Call, CallProgress};
@@ -77,9 +77,9 @@ impl Client {
     ) -> Result<PendingAll<O::Reply>> {
         let max_len = MAX_BATCH_LEN.min(self.shared().in_flight_limit.limit());
         let mut pending = PendingAll {
-            remaining: 0,
+            remaining_count: 0,
             batches: VecDeque::new(),
-            ready: Vec::new().into_iter(),
+            decoded_results: Vec::new().into_iter(),
             deadline: call.deadline().0,
             scope: self.scope.clone(),
         };
@@ -88,7 +88,7 @@ impl Client {
         let mut only_reads = true;
         let mut enqueue_error = None;
         for mut op in ops {
-            if batch.submitted.len() >= max_len || batch.frames.len() >= BATCH_BYTES {
+            if batch.submitted.len() >= max_len || batch.frames.len() >= FULL_BATCH_BYTES {
                 // A batch is usually as large as the previous batch.
                 let next = UnsentBatch::with_capacity(batch.frames.len(), batch.submitted.len());
                 unsent.push_back(mem::replace(&mut batch, next));
@@ -159,9 +159,9 @@ impl Client {
         Ok(())
     }
 
-    /// Sends these batches, and adds them to `pending`. After an `enqueue_error`, it sends no more
-    /// batches, because the operations of a [pipeline](Self::pipeline) depend on the earlier
-    /// operations.
+    /// Sends these batches, and adds them to `pending`. Once `enqueue_error` is set, the remaining
+    /// batches fail unsent, because each operation of a [pipeline](Self::pipeline) depends on the
+    /// earlier operations.
     fn enqueue_batches<O: Operation>(
         &self,
         batches: impl Iterator<Item = UnsentBatch<O::DecodeState>>,
@@ -181,7 +181,7 @@ impl Client {
                 // Some batches have already been sent, and their replies must be returned. So this
                 // error becomes the result of the remaining operations.
                 Err((why, submitted)) => {
-                    if enqueue_error.is_none() && call.waits() != WaitPolicy::Always {
+                    if enqueue_error.is_none() && call.wait_policy() != WaitPolicy::Always {
                         // The caller may submit more requests before it sees this error.
                         self.end_pipeline();
                     }
@@ -190,7 +190,7 @@ impl Client {
                 }
             };
             pending.batches.push_back(batch);
-            pending.remaining += len;
+            pending.remaining_count += len;
         }
         Ok(())
     }
@@ -201,8 +201,8 @@ impl Client {
         call: &Call<'_>,
     ) -> Result<PendingBatch<O::Reply>, UnqueuedBatch<O::DecodeState>> {
         let UnsentBatch { frames, submitted } = batch;
-        // The error names the first operation. If all operations fail, each result gets its own
-        // path.
+        // A failure of the batch names its first operation. If that error becomes the result of
+        // each operation, the path is replaced later.
         let path = submitted.first().map(|first| first.path.to_string()).unwrap_or_default();
         let epoch = match call.admit(self, submitted.len(), frames.len(), O::NAME, &path) {
             Ok(epoch) => epoch,
@@ -219,7 +219,7 @@ impl Client {
         let encoded =
             Encoded::without_watch(submitted.first().map_or(OpCode::Ping, |first| first.op));
         let token = Completion::slot(&slot);
-        let admission = Admission::Admitted(call.waits());
+        let admission = Admission::Admitted(call.wait_policy());
         if self.scope.queue(frames, count, encoded, token, epoch, admission).is_err() {
             return Err((self.ended_error(O::NAME, &path), submitted));
         }
@@ -236,8 +236,8 @@ impl Client {
         Ok(PendingBatch { slot: Some(slot), decoder: Box::new(decoder) })
     }
 
-    /// Ends this handle's pipeline behind the requests that were submitted so far. It does so with
-    /// a request that is abandoned before it is queued, and is therefore never sent.
+    /// If this handle has a pipeline, makes all its later requests fail. To do so, queues a request
+    /// that is already abandoned: a pipeline ends at the first request that is never sent.
     fn end_pipeline(&self) {
         if self.scope.pipeline.is_none() {
             return;
@@ -290,11 +290,11 @@ struct UnsentBatch<M> {
 impl<M> UnsentBatch<M> {
     /// Returns an empty batch with these capacities.
     fn with_capacity(bytes: usize, operations: usize) -> Self {
-        Self { frames: Buffer::with_room(bytes), submitted: Vec::with_capacity(operations) }
+        Self { frames: Buffer::with_capacity(bytes), submitted: Vec::with_capacity(operations) }
     }
 }
 
-/// Why a batch was not queued, and its operations.
+/// The error that kept a batch from being queued, and the batch's operations.
 type UnqueuedBatch<M> = (Error, Vec<SubmittedOp<M>>);
 
 /// The part of an operation that is needed to decode its reply.
@@ -315,8 +315,8 @@ impl<M> SubmittedOp<M> {
                 let code = Code::from_raw(code);
                 let chroot = &scope.chroot;
                 let answer = Answer { op, code, zxid, body, chroot };
-                O::decode(answer, decode_state).map_err(|unread| {
-                    unread.into_error(At::new(O::NAME, path), chroot, &scope.identities)
+                O::decode(answer, decode_state).map_err(|reply_error| {
+                    reply_error.into_error(At::new(O::NAME, path), chroot, &scope.identities)
                 })
             }
             BatchOutcome::Failed(failure) => {
@@ -348,7 +348,7 @@ fn decode_all<O: Operation>(
             all.map(|submitted| submitted.decode::<O>(fail(failure), scope)).collect()
         }
         WaitOutcome::Forked => {
-            let forked = |at| Error::Forked { at }.unsure();
+            let forked = |at| Error::Forked { at }.mark_maybe_applied();
             all.map(|submitted| Err(forked(At::new(O::NAME, submitted.path)))).collect()
         }
     }
@@ -358,7 +358,7 @@ type BatchDecoder<T> = Box<dyn FnOnce(WaitOutcome, &Scope) -> Vec<Result<T>> + S
 
 /// Operations that are answered together.
 struct PendingBatch<T> {
-    /// `None` if the batch was never queued. Then the decoder knows the reason.
+    /// `None` if the batch was never queued. `decoder` then returns the error for each operation.
     slot: Option<Slot>,
     decoder: BatchDecoder<T>,
 }
@@ -370,7 +370,7 @@ impl<T> PendingBatch<T> {
     ) -> Self {
         let decoder = move |_, _: &Scope| {
             let error = |submitted: SubmittedOp<O::DecodeState>| {
-                Err(why.clone().moved_to(At::new(O::NAME, submitted.path)))
+                Err(why.clone().with_at(At::new(O::NAME, submitted.path)))
             };
             submitted.into_iter().map(error).collect()
         };
@@ -382,14 +382,14 @@ impl<T> PendingBatch<T> {
 /// the order of the operations.
 ///
 /// This is an iterator. Each step waits until the next reply has arrived or the call's deadline has
-/// passed. Dropping it discards the remaining replies. It does not cancel requests that were
-/// already sent, but the others are not sent any more.
+/// passed. Dropping it discards the remaining replies. Requests that were already sent continue;
+/// unsent requests are cancelled.
 #[must_use = "dropping it discards the replies, and the requests that have not been sent yet"]
 pub struct PendingAll<T> {
     batches: VecDeque<PendingBatch<T>>,
-    ready: vec::IntoIter<Result<T>>,
+    decoded_results: vec::IntoIter<Result<T>>,
     /// The number of replies that have not been taken.
-    remaining: usize,
+    remaining_count: usize,
     deadline: Option<Instant>,
     scope: Arc<Scope>,
 }
@@ -401,7 +401,8 @@ impl<T> PendingAll<T> {
         self.collect()
     }
 
-    /// Whether all replies have arrived. Otherwise the next arrival will schedule `task`.
+    /// Whether all replies have arrived. If not, `task` is scheduled when the first incomplete
+    /// batch has its replies.
     pub(in crate::client) fn is_ready_for(&self, task: &TaskRef) -> bool {
         self.batches.iter().flat_map(|batch| &batch.slot).all(|slot| slot.is_done_for(task))
     }
@@ -412,8 +413,8 @@ impl<T> Iterator for PendingAll<T> {
 
     fn next(&mut self) -> Option<Result<T>> {
         loop {
-            if let Some(result) = self.ready.next() {
-                self.remaining = self.remaining.saturating_sub(1);
+            if let Some(result) = self.decoded_results.next() {
+                self.remaining_count = self.remaining_count.saturating_sub(1);
                 return Some(result);
             }
             let PendingBatch { slot, decoder } = self.batches.pop_front()?;
@@ -421,12 +422,12 @@ impl<T> Iterator for PendingAll<T> {
                 Some(slot) => wait(slot, self.deadline, Instant::now(), &self.scope.shared),
                 None => UNQUEUED_OUTCOME,
             };
-            self.ready = decoder(waited, &self.scope).into_iter();
+            self.decoded_results = decoder(waited, &self.scope).into_iter();
         }
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.remaining, Some(self.remaining))
+        (self.remaining_count, Some(self.remaining_count))
     }
 }
 
@@ -435,14 +436,14 @@ impl<T> ExactSizeIterator for PendingAll<T> {}
 impl<T> Drop for PendingAll<T> {
     fn drop(&mut self) {
         for slot in self.batches.iter().filter_map(|batch| batch.slot.as_ref()) {
-            let _ = give_up(slot, &self.scope.shared);
+            let _ = abandon_request(slot, &self.scope.shared);
         }
     }
 }
 
 impl<T> fmt::Debug for PendingAll<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingAll").field("left", &self.remaining).finish_non_exhaustive()
+        f.debug_struct("PendingAll").field("left", &self.remaining_count).finish_non_exhaustive()
     }
 }
 
@@ -450,12 +451,12 @@ impl<T> fmt::Debug for PendingAll<T> {
 const UNQUEUED_OUTCOME: WaitOutcome =
     WaitOutcome::Outcome(Outcome::Failed(Failure::Closed { sent: false }));
 
-/// The maximum number of operations in one batch. Its replies become available only when the last
-/// one has arrived.
+/// The maximum number of operations in one batch. The caller gets no reply of a batch until the
+/// last reply has arrived.
 const MAX_BATCH_LEN: usize = 256;
 
-/// A batch is closed once its requests have this size in bytes.
-const BATCH_BYTES: usize = 64 * 1024;
+/// A new batch begins once the requests in the current batch total this many bytes.
+const FULL_BATCH_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@ use crate::client::bulk::write::BulkWrite;
 use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::{self, CreateMode};
-use crate::client::rules::reread::must_confirm;
+use crate::client::rules::reread::must_confirm_absence;
 use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -258,8 +258,8 @@ impl Client {
 
     /// Calls `read` behind a `sync`. On a read-only server, calls it without a `sync`.
     fn read_synced<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
-        if must_confirm(false, self.published_state()) {
-            call.up_to_date(self, read)
+        if must_confirm_absence(false, self.published_state()) {
+            call.read_after_sync(self, read)
         } else {
             read()
         }
@@ -267,7 +267,7 @@ impl Client {
 
     /// Returns a handle without a chroot.
     pub(crate) fn unrooted(&self) -> Self {
-        self.scoped(|scope| scope.chroot = scope.chroot.root())
+        self.scoped(|scope| scope.chroot = scope.chroot.without_prefix())
     }
 }
 

@@ -14,23 +14,24 @@ pub(crate) struct Cancel(Arc<CancelState>);
 
 #[derive(Debug, Default)]
 struct CancelState {
-    cancels: AtomicU64,
-    running: Mutex<Vec<RunningCall>>,
+    cancel_count: AtomicU64,
+    running_calls: Mutex<Vec<RunningCall>>,
 }
 
 #[derive(Debug)]
 struct RunningCall {
     thread: Thread,
-    /// The clean-ups of the call's client.
+    /// The client's count of unfinished clean-ups.
     clean_ups: Arc<CleanUps>,
-    /// A cancelled call counts as a clean-up, because it only releases what it holds.
+    /// Set once the call is cancelled. From then on the call only releases what it holds, so it
+    /// counts as a clean-up.
     clean_up: Option<CleanUp>,
 }
 
 /// Keeps a running call registered with a [`Cancel`].
 pub(super) struct CancelRegistration<'a> {
     state: &'a CancelState,
-    cancels_before: u64,
+    cancel_count_at_start: u64,
 }
 
 impl Cancel {
@@ -38,36 +39,39 @@ impl Cancel {
     pub(crate) fn cancel(&self) {
         // Hold the lock, as `register` does. A call that begins now is either cancelled and woken,
         // or not affected at all.
-        let mut running = self.0.running.lock();
-        self.0.cancels.fetch_add(1, Ordering::SeqCst);
-        for call in &mut *running {
+        let mut running_calls = self.0.running_calls.lock();
+        self.0.cancel_count.fetch_add(1, Ordering::SeqCst);
+        for call in &mut *running_calls {
             call.clean_up = Some(call.clean_ups.begin());
             call.thread.unpark();
         }
     }
 
     pub(super) fn register(&self, clean_ups: &Arc<CleanUps>) -> CancelRegistration<'_> {
-        let mut running = self.0.running.lock();
+        let mut running_calls = self.0.running_calls.lock();
         let thread = thread::current();
         let clean_ups = clean_ups.clone();
-        running.push(RunningCall { thread, clean_ups, clean_up: None });
-        CancelRegistration { state: &self.0, cancels_before: self.0.cancels.load(Ordering::SeqCst) }
+        running_calls.push(RunningCall { thread, clean_ups, clean_up: None });
+        CancelRegistration {
+            state: &self.0,
+            cancel_count_at_start: self.0.cancel_count.load(Ordering::SeqCst),
+        }
     }
 }
 
 impl CancelRegistration<'_> {
     pub(super) fn is_cancelled(&self) -> bool {
-        self.state.cancels.load(Ordering::SeqCst) != self.cancels_before
+        self.state.cancel_count.load(Ordering::SeqCst) != self.cancel_count_at_start
     }
 }
 
 impl Drop for CancelRegistration<'_> {
     fn drop(&mut self) {
         let id = thread::current().id();
-        let mut running = self.state.running.lock();
+        let mut running_calls = self.state.running_calls.lock();
         // The calls of one thread are nested, so its innermost call ends first.
-        if let Some(at) = running.iter().rposition(|call| call.thread.id() == id) {
-            running.remove(at);
+        if let Some(at) = running_calls.iter().rposition(|call| call.thread.id() == id) {
+            running_calls.remove(at);
         }
     }
 }

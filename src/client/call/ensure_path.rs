@@ -1,4 +1,5 @@
-//! Creates the missing nodes of a path in a call. A [`ParentWalk`] chooses the requests.
+//! Creates the missing nodes of a path, as part of a blocking call. A [`ParentWalk`] chooses the
+//! requests.
 
 use std::borrow::Cow;
 
@@ -11,13 +12,13 @@ use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::session::features::ServerFeature;
 
-/// How to create a node and the nodes above it, where they are missing.
+/// The settings for creating a node and its missing ancestors.
 #[derive(Clone, Copy)]
 pub(crate) struct EnsurePath<'a> {
-    /// The mode of the node itself. `None` makes it an implicit parent: it gets the handle's mode
-    /// for parents, and the handle's ACL for parents in place of an open ACL.
+    /// The mode of the node itself. With `None`, the node is created as an implicit parent: the
+    /// handle's parent mode applies, and the handle's parent ACL replaces an open ACL.
     pub(crate) mode: Option<CreateMode>,
-    /// The mode of the nodes above it. `None` has the same meaning.
+    /// The mode of the node's ancestors. With `None`, they are created as implicit parents.
     pub(crate) parents: Option<CreateMode>,
     /// The data of the node itself. Its parents are empty.
     pub(crate) data: &'a [u8],
@@ -32,7 +33,7 @@ impl<'a> EnsurePath<'a> {
 
     /// Creates the missing nodes, including the nodes of the chroot.
     pub(crate) fn create(self, call: &Call<'_>, client: &Client, path: &str) -> Result<()> {
-        // A plain call leaves the decision to its retry policy.
+        // In a plain call, the retry policy decides whether a lost create is repeated.
         let repeat =
             if call.retries_until_deadline() { Repeat::Idempotent } else { Repeat::IfNotApplied };
         let mut walk =
@@ -49,8 +50,8 @@ impl<'a> EnsurePath<'a> {
                     let create =
                         op::Create::new(&*node.path).data(data).mode(mode).acl(acl.iter().cloned());
                     let reply = call.write(&client.handle_for(node), create, repeat).map(drop);
-                    // Another client may keep deleting the new nodes. A recipe's next request
-                    // fails at the deadline, but a plain call would still send it.
+                    // Another client may keep deleting the new nodes. A recipe's call checks the
+                    // deadline before each request. A plain call does not, so check it here.
                     let is_late = !call.retries_until_deadline() && call.deadline().is_over();
                     if is_late && reply.as_ref().is_err_and(Error::is_no_node) {
                         return reply;
@@ -74,12 +75,13 @@ impl Client {
         let default_mode = if self.shared().lacks_feature(ServerFeature::Containers, epoch) {
             CreateMode::Persistent
         } else {
-            self.scope().parents
+            self.scope().parent_mode
         };
         ParentWalk::new(path, self.chroot(), modes, default_mode)
     }
 
-    /// Returns the handle for the requests about `node`.
+    /// Returns the handle to access `node` with: one without a chroot if `node` is part of the
+    /// chroot.
     pub(in crate::client) fn handle_for(&self, node: &MissingNode) -> Cow<'_, Self> {
         if node.is_absolute { Cow::Owned(self.unrooted()) } else { Cow::Borrowed(self) }
     }

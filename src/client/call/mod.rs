@@ -16,8 +16,9 @@
 //!
 //! Inside a call, [`Error::applied`] describes the request that failed, with its earlier attempts.
 //! The error that leaves [`CallBuilder::run`] describes the whole call. It says
-//! [`Unknown`](crate::Applied::Unknown) if a write of the call succeeded, or lost its reply and was
-//! not [resolved](Call::resolved). [Auxiliary](Call::auxiliary) writes do not count.
+//! [`Unknown`](crate::Applied::Unknown) if a write of the call succeeded. It also does if a write
+//! lost its reply, unless the call [found out](Call::note_not_applied) that the write was not
+//! applied. [Auxiliary](Call::auxiliary) writes do not count.
 
 pub(crate) mod cancel;
 pub(crate) mod ensure_path;
@@ -48,37 +49,37 @@ pub(crate) struct CallBuilder<'a> {
     path: &'a str,
     started: Instant,
     deadline: Deadline,
-    waits: WaitPolicy,
+    wait_policy: WaitPolicy,
     cancel: Option<&'a CancelRegistration<'a>>,
 }
 
-/// A running call. A copy with other settings is part of the same call.
+/// A running call. Copies may have other settings, but they share the call's progress.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'a> {
     settings: CallBuilder<'a>,
     progress: &'a CallProgress,
-    /// A signal that ends the call as a cancel does.
+    /// If this signal is set, the call is cancelled.
     interrupt: Option<&'a dyn Signal>,
     defers_cancel: bool,
     is_auxiliary: bool,
     is_urgent: bool,
-    only_tries: bool,
+    is_try_only: bool,
 }
 
 /// What a call has done and seen so far.
 #[derive(Default)]
 pub(crate) struct CallProgress {
     has_submitted: Cell<bool>,
-    has_waited: Cell<bool>,
-    /// The client's address and the session's epoch, if a `sync` or a write has gone through the
-    /// leader.
-    synced_in: Cell<Option<(usize, u64)>>,
+    has_waited_for_lock: Cell<bool>,
+    /// The session in which this call has sent a `sync` or a write, as the address of the client's
+    /// shared state and the epoch. Later reads in that session are up to date.
+    synced_session: Cell<Option<(usize, u64)>>,
     /// Whether a write has succeeded.
     has_applied: Cell<bool>,
     /// The error of the last write whose reply was lost.
     lost_write: Cell<Option<Error>>,
     pacer: Cell<RetryPacer>,
-    replies: ReplyTimes,
+    reply_times: ReplyTimes,
 }
 
 /// The name of a call in its errors.
@@ -86,8 +87,8 @@ pub(crate) struct CallProgress {
 pub(crate) struct CallLabel {
     /// The method that was called.
     op: &'static str,
-    /// What the call waits for other clients to do: "timed out waiting for …". `None` if it waits
-    /// for servers only.
+    /// The end of the message "timed out waiting for …", such as "the lock". `None` if the call
+    /// waits only for servers, never for other clients.
     awaited: Option<&'static str>,
 }
 
@@ -111,7 +112,7 @@ impl Client {
         path: &'a str,
     ) -> CallBuilder<'a> {
         let started = Instant::now();
-        let waits = WaitPolicy::AsConfigured;
+        let wait_policy = WaitPolicy::AsConfigured;
         let deadline = self.scope.deadline(started);
         CallBuilder {
             client: self,
@@ -119,7 +120,7 @@ impl Client {
             path,
             started,
             deadline,
-            waits,
+            wait_policy,
             cancel: None,
         }
     }
@@ -131,15 +132,16 @@ impl<'a> CallBuilder<'a> {
         Self { deadline, ..self }
     }
 
-    /// Makes it a recipe's call. Whatever the handle's options say, the call waits for a connection
-    /// and for a permit of the in-flight limit, and retries its requests until it ends.
+    /// Makes the call behave as recipes need. Whatever the handle's options say, the call waits for
+    /// a connection and for a permit of the in-flight limit, and retries its requests until it
+    /// ends.
     pub(crate) fn retry_until_deadline(self) -> Self {
-        Self { waits: WaitPolicy::Always, ..self }
+        Self { wait_policy: WaitPolicy::Always, ..self }
     }
 
-    /// Makes it a call with many requests in flight: see [`WaitPolicy::ForOwnRequests`].
+    /// Marks the call as keeping many requests in flight; see [`WaitPolicy::ForOwnRequests`].
     pub(crate) fn bulk(self) -> Self {
-        Self { waits: WaitPolicy::ForOwnRequests, ..self }
+        Self { wait_policy: WaitPolicy::ForOwnRequests, ..self }
     }
 
     /// Runs `work` as the call.
@@ -156,7 +158,8 @@ impl<'a> CallBuilder<'a> {
         cancel: &Cancel,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
-        // A recipe may return a result from memory, without a wait that would notice the fork.
+        // Check for a fork now. Otherwise only waits check, and a recipe may return a cached result
+        // without waiting.
         if self.client.shared().is_forked_at(self.started) {
             return Err(Error::Forked { at: At::new(self.label.op, self.path) });
         }
@@ -167,7 +170,8 @@ impl<'a> CallBuilder<'a> {
         work(&call).map_err(|error| call.finish(error))
     }
 
-    /// Continues a call that returns its results one by one, each with an error of its own.
+    /// Returns a call that records its state in `progress`. Unlike [`run`](Self::run), this leaves
+    /// errors unchanged, which suits calls that return several results.
     pub(crate) fn resume(self, progress: &'a CallProgress) -> Call<'a> {
         Call {
             settings: self,
@@ -176,57 +180,58 @@ impl<'a> CallBuilder<'a> {
             defers_cancel: false,
             is_auxiliary: false,
             is_urgent: false,
-            only_tries: false,
+            is_try_only: false,
         }
     }
 }
 
 impl<'a> Call<'a> {
-    /// Returns the same call for auxiliary writes, which are not the result that the caller asked
-    /// for. Examples are the creation of parents, and writes that a background request undoes or
-    /// completes after a failure. The call's error does not report them, and a cancel does not wait
-    /// for their replies.
+    /// Returns a copy of this call for auxiliary writes: writes that only support what the caller
+    /// asked for. Examples are the creation of parents, and writes that a background request undoes
+    /// or completes after a failure. The call's error does not report them, and a cancel does not
+    /// wait for their replies.
     pub(crate) fn auxiliary(&self) -> Self {
         Self { is_auxiliary: true, ..*self }
     }
 
-    /// Returns the same call, whose requests are queued at once, even beyond the in-flight limit.
-    /// Use it for a write that other callers already count as sent.
+    /// Returns a copy of this call that queues its requests at once, even beyond the in-flight
+    /// limit. Use it for a write that other callers already count as sent.
     pub(crate) fn urgent(&self) -> Self {
         Self { is_urgent: true, ..*self }
     }
 
-    /// Returns the same call, which `signal` ends as a cancel does.
+    /// Returns a copy of this call that is cancelled when `signal` is set.
     pub(crate) fn interrupted_by(&self, signal: &'a dyn Signal) -> Self {
         Self { interrupt: Some(signal), ..*self }
     }
 
-    /// Returns the same call, which ignores a cancel as long as the client is connected.
+    /// Returns a copy of this call that ignores a cancel as long as the client is connected.
     pub(crate) fn deferring_cancel(&self) -> Self {
         Self { defers_cancel: true, ..*self }
     }
 
-    /// Returns the same call with another deadline.
+    /// Returns a copy of this call with another deadline.
     pub(crate) fn until(&self, deadline: Deadline) -> Self {
         Self { settings: self.settings.until(deadline), ..*self }
     }
 
     /// Does `work`, but returns `None` as soon as it would have to wait for other clients.
     pub(crate) fn try_to<T>(&self, work: impl FnOnce(&Self) -> Result<T>) -> Result<Option<T>> {
-        match work(&Self { only_tries: true, ..*self }) {
-            Err(Error::Recipe { why: WOULD_WAIT, .. }) => Ok(None),
+        match work(&Self { is_try_only: true, ..*self }) {
+            Err(Error::Recipe { why: WOULD_WAIT_ERROR, .. }) => Ok(None),
             tried => tried.map(Some),
         }
     }
 
     /// Whether this is inside [`try_to`](Self::try_to).
-    pub(crate) fn only_tries(&self) -> bool {
-        self.only_tries
+    pub(crate) fn is_try_only(&self) -> bool {
+        self.is_try_only
     }
 
-    /// Ends a call that only tries. Call this before a wait for other clients.
+    /// Fails inside [`try_to`](Self::try_to), which then returns `None`. Call this before a wait
+    /// for other clients.
     pub(crate) fn check_may_wait(&self) -> Result<()> {
-        if self.only_tries { Err(self.error(WOULD_WAIT)) } else { Ok(()) }
+        if self.is_try_only { Err(self.error(WOULD_WAIT_ERROR)) } else { Ok(()) }
     }
 
     /// Fails if the call was cancelled, or its deadline has passed.
@@ -238,7 +243,7 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         // The error says whether other clients or the servers kept the call waiting.
-        let is_served = self.has_quorum() && !self.progress.replies.is_silent.get();
+        let is_served = self.has_quorum() && !self.progress.reply_times.is_server_silent.get();
         Err(match self.settings.label.awaited {
             Some(awaited) if is_served => self.error(RecipeError::TimedOut { awaited }),
             _ => Error::Timeout { sent: false, at: self.at() },
@@ -253,9 +258,14 @@ impl<'a> Call<'a> {
         self.settings.deadline
     }
 
-    /// Returns the start of a wait for a lock. The call's first wait starts with the call.
+    /// Returns the time from which a wait for a lock is measured: the call's start for its first
+    /// wait, and the current time for later waits.
     pub(in crate::client) fn begin_lock_wait(&self) -> Instant {
-        if self.progress.has_waited.replace(true) { Instant::now() } else { self.settings.started }
+        if self.progress.has_waited_for_lock.replace(true) {
+            Instant::now()
+        } else {
+            self.settings.started
+        }
     }
 
     pub(crate) fn at(&self) -> Box<At> {
@@ -267,11 +277,11 @@ impl<'a> Call<'a> {
     }
 
     /// Records that the write whose reply was lost has not been applied, and never will be.
-    pub(crate) fn resolved(&self) {
+    pub(crate) fn note_not_applied(&self) {
         self.progress.lost_write.take();
     }
 
-    /// Records the result of a write, for the error of the call.
+    /// Records whether a write was applied or lost, so that the call's error can report it.
     pub(crate) fn note_write<T>(&self, result: &Result<T>) {
         match result {
             Ok(_) => self.note_applied(),
@@ -288,25 +298,27 @@ impl<'a> Call<'a> {
     /// Converts the error of one step to the error of the whole call.
     #[cold]
     pub(in crate::client) fn finish(&self, error: Error) -> Error {
-        let error = match (self.progress.lost_write.take(), error.with_unsure(false)) {
+        let error = match (self.progress.lost_write.take(), error.with_maybe_applied(false)) {
             // A cancel or a timeout would hide the lost write, so report the lost write instead.
             (
                 Some(lost),
                 Error::Recipe {
                     why: RecipeError::Cancelled | RecipeError::TimedOut { .. }, ..
                 },
-            ) => lost.moved_to(self.at()),
-            (lost, error) => error.after_write(lost),
+            ) => lost.with_at(self.at()),
+            (lost, error) => error.with_earlier_write(lost),
         };
         let error = pending::add_outage_cause(error, self.settings.client.shared());
-        let error = if self.progress.has_applied.get() { error.unsure() } else { error };
-        // The end of the session or the client ends the whole call, so name the call in the error.
+        let error =
+            if self.progress.has_applied.get() { error.mark_maybe_applied() } else { error };
+        // If the session or the client has ended, the error names the recipe's call, not the single
+        // request.
         let has_ended = error.is_terminal() || matches!(error, Error::SessionExpired { .. });
-        if has_ended && self.retries_until_deadline() { error.moved_to(self.at()) } else { error }
+        if has_ended && self.retries_until_deadline() { error.with_at(self.at()) } else { error }
     }
 
     fn retries_until_deadline(&self) -> bool {
-        self.settings.waits == WaitPolicy::Always
+        self.settings.wait_policy == WaitPolicy::Always
     }
 
     fn has_quorum(&self) -> bool {
@@ -324,29 +336,31 @@ impl<'a> Call<'a> {
 #[derive(Default)]
 struct ReplyTimes {
     /// Whether the last request got no reply, or a temporary refusal.
-    is_silent: Cell<bool>,
+    is_server_silent: Cell<bool>,
     /// The longest time that a reply took; zero if there was none yet.
-    slowest: Cell<Duration>,
+    slowest_reply: Cell<Duration>,
 }
 
 impl ReplyTimes {
     fn note_reply(&self, took: Duration, is_final: bool) {
-        self.is_silent.set(!is_final);
-        self.slowest.set(self.slowest.get().max(took));
+        self.is_server_silent.set(!is_final);
+        self.slowest_reply.set(self.slowest_reply.get().max(took));
     }
 
     /// Records that no reply came within `waited`. If earlier replies took about as long, the
     /// server does not count as silent.
     fn note_no_reply(&self, waited: Duration) {
-        let slowest = self.slowest.get();
-        self.is_silent.set(slowest.is_zero() || waited >= MIN_SILENCE.max(slowest * 2));
+        let slowest_reply = self.slowest_reply.get();
+        self.is_server_silent
+            .set(slowest_reply.is_zero() || waited >= MIN_SILENCE.max(slowest_reply * 2));
     }
 }
 
-/// The error that ends a call which must not wait. It never leaves [`Call::try_to`].
-const WOULD_WAIT: RecipeError = RecipeError::TimedOut { awaited: "others" };
+/// The error that stands for "would have to wait". [`Call::try_to`] turns it into `None`.
+const WOULD_WAIT_ERROR: RecipeError = RecipeError::TimedOut { awaited: "others" };
 
-/// The shortest wait after which a server that has replied before counts as silent.
+/// If a server has replied to a call before, it counts as silent only after at least this long
+/// without a reply.
 const MIN_SILENCE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
@@ -358,13 +372,13 @@ mod tests {
         let ms = Duration::from_millis;
         let replies = ReplyTimes::default();
         replies.note_no_reply(ms(1));
-        assert!(replies.is_silent.get(), "nobody has answered at all");
+        assert!(replies.is_server_silent.get(), "nobody has answered at all");
         replies.note_reply(ms(80), true);
-        for (waited, is_silent) in [(20, false), (80, false), (200, true), (30, false)] {
+        for (waited, is_server_silent) in [(20, false), (80, false), (200, true), (30, false)] {
             replies.note_no_reply(ms(waited));
-            assert_eq!(replies.is_silent.get(), is_silent, "{waited} ms");
+            assert_eq!(replies.is_server_silent.get(), is_server_silent, "{waited} ms");
         }
         replies.note_reply(ms(1), false);
-        assert!(replies.is_silent.get(), "a refusal for now is no answer");
+        assert!(replies.is_server_silent.get(), "a refusal for now is no answer");
     }
 }

@@ -1,7 +1,7 @@
 //! Waiting for a reply, up to the call's deadline.
 //!
-//! The waiting thread checks the deadline itself, in [`wait`], and then abandons the call. No
-//! thread waits for a call with a callback, so the IO thread checks that deadline.
+//! The waiting thread checks the deadline itself, in [`wait`], and then abandons the call. A call
+//! with a callback has no waiting thread, so the IO thread checks its deadline.
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(crate) fn decode<O: Operation>(
         Outcome::Reply(Reply { op, code, zxid, body }) => {
             let answer = Answer { op, code: Code::from_raw(code), zxid, body, chroot };
             O::decode(answer, decode_state)
-                .map_err(|unread| unread.into_error(at(), chroot, identities))
+                .map_err(|reply_error| reply_error.into_error(at(), chroot, identities))
         }
         Outcome::Failed(failure) => Err(failure_to_error(failure, at(), &scope.shared)),
         Outcome::Batch(_) => {
@@ -42,7 +42,7 @@ pub(crate) fn decode<O: Operation>(
     }
 }
 
-/// Like [`decode`], for the end of a wait.
+/// Like [`decode`], but also handles a wait that ended because the process was forked.
 #[inline]
 pub(super) fn decode_waited<O: Operation>(
     waited: WaitOutcome,
@@ -73,7 +73,7 @@ pub(crate) fn failure_to_error(failure: Failure, at: Box<At>, shared: &Shared) -
     add_outage_cause(error, shared)
 }
 
-/// Adds why there is no connection, if the call has failed for the lack of one.
+/// If the call failed because the client is disconnected, adds the cause of the outage to `error`.
 pub(super) fn add_outage_cause(error: Error, shared: &Shared) -> Error {
     // In a forked child, the mutex of the outage's description may be locked for ever.
     if !error.lacks_cause() || shared.epoch_and_state().1.is_connected() || shared.is_forked() {
@@ -90,7 +90,7 @@ pub(crate) fn wait(
     now: Instant,
     shared: &Shared,
 ) -> WaitOutcome {
-    wait_until(slot, deadline, now, shared).unwrap_or_else(|| match give_up(slot, shared) {
+    wait_until(slot, deadline, now, shared).unwrap_or_else(|| match abandon_request(slot, shared) {
         Ok(sent) => WaitOutcome::Outcome(Outcome::Failed(Failure::Timeout { sent })),
         Err(outcome) => WaitOutcome::Outcome(outcome),
     })
@@ -112,8 +112,8 @@ pub(crate) fn wait_until(
     match outcome {
         Some(outcome) => {
             if shared.group.is_open() {
-                // This reply proves that there was no fork, which saves the next call a system
-                // call.
+                // A reply proves that the process has not forked. Record that, so that the next
+                // call can skip the system call that checks for a fork.
                 shared.note_answered();
             }
             Some(WaitOutcome::Outcome(outcome))
@@ -123,11 +123,11 @@ pub(crate) fn wait_until(
     }
 }
 
-/// Abandons a call; see [`Slot::abandon`]. If the request was not sent yet, the IO thread is
-/// notified, so that it does not keep the request until there is a connection.
+/// Abandons a call; see [`Slot::abandon`]. If the request is still unsent, tells the IO thread to
+/// drop it now instead of keeping it until the next connection.
 ///
 /// In a forked child, the request belongs to the parent, and the slot's mutex may be locked.
-pub(crate) fn give_up(slot: &Slot, shared: &Shared) -> Result<bool, Outcome> {
+pub(crate) fn abandon_request(slot: &Slot, shared: &Shared) -> Result<bool, Outcome> {
     if shared.is_forked() {
         return Ok(true);
     }
@@ -145,17 +145,17 @@ pub(crate) enum WaitOutcome {
     Forked,
 }
 
-/// Decodes the reply. The closure captures what the operation keeps for decoding. That is usually
-/// nothing, and then its box does not allocate.
+/// Decodes the reply. The closure captures the operation's `DecodeState`. That is usually `()`, so
+/// the box does not allocate.
 type ReplyDecoder<T> = Box<dyn FnOnce(WaitOutcome, &Scope, ShortPath) -> Result<T> + Send>;
 
 /// The reply to a [submitted](crate::Client::submit) request.
 ///
 /// The request is sent and answered whether or not anybody waits for the reply. Dropping a
-/// `Pending` discards the reply. It does not cancel a request that was already sent, nor the watch
-/// that it sets, but a request that has not been sent yet is not sent any more. Right after
-/// [`submit`](crate::Client::submit), it usually has not: if you do not need the reply, use
-/// [`submit_with`](crate::Client::submit_with) with a callback that does nothing.
+/// `Pending` discards the reply. If the request was already sent, it continues, and so does any
+/// watch that it sets. An unsent request is cancelled. Right after
+/// [`submit`](crate::Client::submit), the request is usually still unsent. So if you do not need
+/// the reply, use [`submit_with`](crate::Client::submit_with) with a callback that does nothing.
 #[must_use = "dropping it discards the reply, and the request if it has not been sent yet"]
 #[doc(alias("IAsyncResult"))]
 pub struct Pending<T> {
@@ -215,7 +215,7 @@ impl<T> Pending<T> {
             match waited {
                 WaitOutcome::Outcome(outcome) => decode::<O>(outcome, decode_state, scope, at),
                 // The request may have been submitted by the parent process, which sends it.
-                WaitOutcome::Forked => Err(Error::Forked { at: at() }.unsure()),
+                WaitOutcome::Forked => Err(Error::Forked { at: at() }.mark_maybe_applied()),
             }
         };
         let mut decode: ReplyDecoder<T> = Box::new(decode);
@@ -275,18 +275,19 @@ impl<T> Pending<T> {
         }
     }
 
-    /// Whether the reply has arrived. Otherwise its arrival will schedule `task`.
+    /// Whether the reply has arrived. If not, `task` is scheduled when it arrives.
     pub(in crate::client) fn is_ready_for(&self, task: &TaskRef) -> bool {
         self.inner.iter().all(|inner| inner.slot.is_done_for(task))
     }
 
-    /// Abandons the request. Returns whether it was sent, and has no reply yet.
+    /// Abandons the request. Returns true if it was already sent and is still unanswered.
     pub(in crate::client) fn abandon(mut self) -> bool {
         let Some(inner) = self.inner.take() else { return false };
-        matches!(give_up(&inner.slot, &inner.scope.shared), Ok(true))
+        matches!(abandon_request(&inner.slot, &inner.scope.shared), Ok(true))
     }
 
-    /// Waits for the reply with the function `wait`, which has to abandon the request if it fails.
+    /// Waits for the reply by calling `wait`. Before `wait` returns an error, it must abandon the
+    /// request.
     pub(super) fn wait_with(
         mut self,
         wait: impl FnOnce(&Arc<Scope>, &Slot) -> Result<WaitOutcome>,
@@ -313,7 +314,7 @@ impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
         let Some(PendingInner { slot, scope, .. }) = &self.inner else { return };
         if !slot.has_lasting_effect {
-            let _ = give_up(slot, &scope.shared);
+            let _ = abandon_request(slot, &scope.shared);
         } else if !scope.shared.is_forked() && slot.abandon_unsent() {
             let _ = scope.shared.command(Command::Abandoned);
         }

@@ -1,17 +1,17 @@
 //! The reads of a call.
 //!
-//! A server may lag behind the leader, and not have a node that another client has just created.
-//! So a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
-//! Otherwise it reads once more, behind a `sync`.
+//! A server may lag behind the leader, and not have a node that another client has just created. So
+//! a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
+//! Otherwise it sends a `sync` and reads again.
 //!
-//! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. A refusal says that the
-//! node exists, so [`Call::exists`] returns it as [`Existence::Hidden`].
+//! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. `NoAuth` implies that the
+//! node exists, so [`Call::exists`] returns [`Existence::Hidden`].
 
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::pending::Pending;
 use crate::client::op::{self, Operation};
-use crate::client::rules::reread::{caught_up, must_confirm};
+use crate::client::rules::reread::{must_confirm_absence, tolerate_refused_sync};
 use crate::client::rules::retry::Repeat;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
@@ -62,12 +62,13 @@ impl Existence {
     }
 
     /// Whether this may be the node that the transaction `czxid` has created.
-    pub(crate) fn may_be(self, czxid: i64) -> bool {
+    pub(crate) fn may_have_czxid(self, czxid: i64) -> bool {
         self.exists() && self.stat().is_none_or(|stat| [stat.czxid, UNKNOWN_CZXID].contains(&czxid))
     }
 }
 
-/// Stands for the czxid of a hidden node if no reply to its create has arrived.
+/// The placeholder for a czxid that cannot be found out: the reply to the create was lost, and this
+/// client may not read the node.
 pub(crate) const UNKNOWN_CZXID: i64 = 0;
 
 /// An `exists` that was sent without waiting.
@@ -120,7 +121,7 @@ impl Call<'_> {
         }
         let (watcher, events) = Watcher::handle();
         let (pending, armed) = self.submit_pending(client, &mut exists.watcher(watcher))?;
-        Ok(PendingExists(pending, Some(client.watch_handle("exists", path, events, armed)?)))
+        Ok(PendingExists(pending, Some(client.make_watch_handle("exists", path, events, armed)?)))
     }
 
     /// Waits for the reply to [`submit_exists`](Self::submit_exists). A hidden node has no watch.
@@ -134,7 +135,7 @@ impl Call<'_> {
 
     /// Whether the node is an ephemeral node of the client's session. This needs no permission, so
     /// it works for hidden nodes. It needs ZooKeeper 3.6.
-    pub(crate) fn owns(&self, client: &Client, path: &str) -> Result<bool> {
+    pub(crate) fn owns_ephemeral(&self, client: &Client, path: &str) -> Result<bool> {
         Ok(self.read(client, op::GetEphemerals::new(path))?.iter().any(|own| own == path))
     }
 
@@ -156,10 +157,10 @@ impl Call<'_> {
         self.confirm_absence(client, is_no_node, || self.repeat(client, Repeat::Read, attempt))
     }
 
-    /// Calls `read`, which must not write. If the result is not wanted, reads again behind a
-    /// `sync`, because the server may lag. Use it for a decision such as "the queue is empty" or
-    /// "the lock is taken".
-    pub(crate) fn find<T>(
+    /// Calls `read`, which must not write. If `is_wanted` rejects the result, the server may be
+    /// lagging, so this sends a `sync` and reads again. Use it for a decision such as "the queue is
+    /// empty" or "the lock is taken".
+    pub(crate) fn read_with_sync_fallback<T>(
         &self,
         client: &Client,
         is_wanted: impl Fn(&T) -> bool,
@@ -169,25 +170,27 @@ impl Call<'_> {
         if is_wanted(&found) || self.is_synced(client) {
             Ok(found)
         } else {
-            self.up_to_date(client, read)
+            self.read_after_sync(client, read)
         }
     }
 
-    /// Calls `read`, which must not write, once the server has applied all earlier transactions.
-    /// Costs no further round trip.
-    pub(crate) fn up_to_date<T>(
+    /// Sends a `sync` and then calls `read`, so that `read` sees all earlier transactions. `read`
+    /// must not write. The `sync` costs no extra round trip.
+    pub(crate) fn read_after_sync<T>(
         &self,
         client: &Client,
         mut read: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         self.repeat(client, Repeat::Read, |client| {
             let (epoch, _) = client.shared().epoch_and_state();
-            // The server replies in order.
+            // The server handles requests in order, so `read` need not wait for the reply to the
+            // `sync`.
             let synced = self.submit_auxiliary(client, op::Sync::new("/"))?;
             let found = read();
             self.wait(synced)?;
-            // The read may have been repeated in the next session, on another server.
-            if client.scope.pin.is_none() && client.shared().epoch_and_state().0 != epoch {
+            // If the session has changed, the read may have been repeated on a server that never
+            // got the `sync`.
+            if client.scope.pinned_epoch.is_none() && client.shared().epoch_and_state().0 != epoch {
                 return Err(Error::SessionExpired { sent: false, at: self.at() });
             }
             Ok(found)
@@ -196,14 +199,14 @@ impl Call<'_> {
 
     /// Waits until the server has applied all earlier transactions.
     pub(crate) fn sync(&self, client: &Client) -> Result<()> {
-        self.up_to_date(client, || Ok(()))
+        self.read_after_sync(client, || Ok(()))
     }
 
     /// Like [`sync`](Self::sync), but also succeeds if the server refuses to sync; see
-    /// [`caught_up`].
-    pub(crate) fn catch_up(&self, client: &Client) -> Result<()> {
+    /// [`tolerate_refused_sync`].
+    pub(crate) fn sync_if_possible(&self, client: &Client) -> Result<()> {
         self.repeat(client, Repeat::Read, |client| {
-            caught_up(self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?))
+            tolerate_refused_sync(self.wait(self.submit_auxiliary(client, op::Sync::new("/"))?))
         })
     }
 
@@ -221,12 +224,12 @@ impl Call<'_> {
     ) -> Result<(Pending<O::Reply>, Watch)> {
         let (watcher, events) = Watcher::handle();
         let (pending, armed) = self.submit_pending(client, &mut read(watcher))?;
-        Ok((pending, client.watch_handle(O::NAME, "", events, armed)?))
+        Ok((pending, client.make_watch_handle(O::NAME, "", events, armed)?))
     }
 
     /// Like [`submit_watched`](Self::submit_watched), but the event goes to a queue that several
     /// watches share.
-    pub(crate) fn submit_queued<O: Operation>(
+    pub(crate) fn submit_with_watch_queue<O: Operation>(
         &self,
         client: &Client,
         queue: &WatchQueue,
@@ -236,14 +239,14 @@ impl Call<'_> {
         Ok((pending, armed.map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone()))))
     }
 
-    /// Records that a request of this call goes through the leader, so that later reads are up to
-    /// date. A lost reply or a temporary refusal clears the record.
+    /// Records that this call is sending a `sync` or a write. Both go through the leader, so later
+    /// reads are up to date. A lost reply or a temporary refusal clears the record.
     pub(super) fn note_synced(&self, client: &Client) {
-        self.progress.synced_in.set(Some(session_key(client)));
+        self.progress.synced_session.set(Some(session_key(client)));
     }
 
     fn is_synced(&self, client: &Client) -> bool {
-        self.progress.synced_in.get() == Some(session_key(client))
+        self.progress.synced_session.get() == Some(session_key(client))
     }
 
     fn request<O: Operation>(&self, client: &Client, op: &mut O) -> Result<O::Reply> {
@@ -260,8 +263,8 @@ impl Call<'_> {
         let found = read();
         let needs_confirmation = self.retries_until_deadline()
             && is_absent(&found)
-            && must_confirm(self.is_synced(client), client.published_state());
-        if needs_confirmation { self.up_to_date(client, read) } else { found }
+            && must_confirm_absence(self.is_synced(client), client.published_state());
+        if needs_confirmation { self.read_after_sync(client, read) } else { found }
     }
 }
 
@@ -269,7 +272,8 @@ fn is_no_node<T>(reply: &Result<T>) -> bool {
     reply.as_ref().is_err_and(Error::is_no_node)
 }
 
-/// Identifies the current session. The locks of a `MultiLock` may have different clients.
+/// Identifies the current session by client and epoch. One call may use several clients, as a
+/// `MultiLock` does.
 fn session_key(client: &Client) -> (usize, u64) {
     (std::sync::Arc::as_ptr(client.shared()).addr(), client.shared().epoch_and_state().0)
 }

@@ -32,11 +32,14 @@ impl Client {
     /// # Blocking
     /// Up to the call timeout. Allowed on the event thread, where it delays later callbacks.
     pub fn call<O: Operation>(&self, op: O) -> Result<O::Reply> {
-        self.call_armed(op).map(|(reply, _)| reply)
+        self.call_with_watch_key(op).map(|(reply, _)| reply)
     }
 
     /// Performs `op` like [`call`](Self::call), and also returns the watch that it set.
-    pub(crate) fn call_armed<O: Operation>(&self, mut op: O) -> Result<(O::Reply, WatchKey)> {
+    pub(crate) fn call_with_watch_key<O: Operation>(
+        &self,
+        mut op: O,
+    ) -> Result<(O::Reply, WatchKey)> {
         let repeat = if op.is_read() { Repeat::Read } else { Repeat::IfNotApplied };
         // The first attempt consumes the watcher, so such an operation cannot be retried.
         let sets_watch = op.sets_watch();
@@ -78,7 +81,8 @@ impl Call<'_> {
     }
 
     /// Calls `attempt`, which sends one request or several, until it succeeds or must not be
-    /// repeated. Continues in the next session, unless `client` is bound to one.
+    /// repeated. After an expiry, continues in the next session, unless `client` is bound to the
+    /// expired session.
     pub(crate) fn repeat<T>(
         &self,
         client: &Client,
@@ -95,18 +99,20 @@ impl Call<'_> {
                 Err(error) => error,
             };
             let delay =
-                match attempts.after(error, repeat, scope.binding(), self.retry_limit(client)) {
+                match attempts.on_failure(error, repeat, scope.binding(), self.retry_limit(client))
+                {
                     AfterFailure::Retry { delay } => delay,
                     AfterFailure::Fail(error) => return Err(error),
                 };
             if self.retries_until_deadline() {
                 // The next request waits for its backoff in `throttle`.
-                self.check().map_err(|ended| attempts.give_up(ended, repeat))?;
+                self.check().map_err(|ended| attempts.final_error(ended, repeat))?;
                 continue;
             }
-            // The session may expire during the delay, when no request would notice it.
-            if scope.pin.is_none() && scope.retry.ends_with_session() {
-                pinned = Some(client.scoped(|scope| scope.pin = Some(epoch)));
+            // Bind the retries to this session. Otherwise an expiry during the delay would go
+            // unnoticed, and the retry would run in the next session.
+            if scope.pinned_epoch.is_none() && scope.retry.ends_with_session() {
+                pinned = Some(client.scoped(|scope| scope.pinned_epoch = Some(epoch)));
             }
             // If the call ends meanwhile, the next attempt reports why.
             let _ = self.pause(delay);
@@ -169,8 +175,8 @@ impl Call<'_> {
             self.note_write(&result);
         }
         if let Err(Error::Protocol { .. }) = &result {
-            // The server has set the watch, but nobody would receive its event. The drop removes
-            // it.
+            // The server has set the watch, but nobody would receive its event. Dropping the guard
+            // removes the watch.
             drop(
                 armed.clone().map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone())),
             );
@@ -182,20 +188,20 @@ impl Call<'_> {
     pub(in crate::client) fn note_reply<T>(&self, result: &Result<T>, sent: Instant) {
         let is_final = !result.as_ref().is_err_and(Error::is_transient);
         self.with_pacer(|pacer| pacer.note_reply(result));
-        self.progress.replies.note_reply(sent.elapsed(), is_final);
+        self.progress.reply_times.note_reply(sent.elapsed(), is_final);
         if !is_final {
-            self.progress.synced_in.set(None);
+            self.progress.synced_session.set(None);
         }
     }
 
-    /// Waits until the next request may be sent. That is after the backoff for a temporary refusal,
-    /// and once the server has answered most of the requests that earlier calls have abandoned.
+    /// Waits until the next request may be sent. After a temporary refusal, waits for the backoff.
+    /// A recipe's call also waits while the server has too many abandoned requests to answer.
     pub(crate) fn throttle(&self, client: &Client) -> Result<()> {
         let shared = client.shared();
         let has_caught_up =
             || shared.abandoned_in_flight.load(Ordering::Relaxed) < MAX_ABANDONED_REQUESTS;
         if self.retries_until_deadline() && !has_caught_up() {
-            self.progress.replies.is_silent.set(true);
+            self.progress.reply_times.is_server_silent.set(true);
             self.wait_for_condition(&[&shared.waiters], Deadline::NEVER, has_caught_up)?;
         }
         if let Some(RefusalBackoff { delay, code }) = self.take_backoff(client) {
@@ -207,7 +213,8 @@ impl Call<'_> {
         if self.retries_until_deadline() { self.check() } else { Ok(()) }
     }
 
-    /// Returns the backoff that has to pass before the next request. The caller waits it out.
+    /// Returns the backoff that has to pass before the next request. The caller must do the
+    /// waiting.
     pub(in crate::client) fn take_backoff(&self, client: &Client) -> Option<RefusalBackoff> {
         self.with_pacer(|pacer| client.scope().take_backoff(pacer))
     }
@@ -220,7 +227,7 @@ impl Call<'_> {
     }
 }
 
-/// How many abandoned requests of one client a server may have before its recipes send more.
+/// Recipes send no more requests while this many abandoned requests of the client are unanswered.
 ///
 /// A caller that polls with a timeout below one round trip never waits for a reply. Without this
 /// limit, its requests would pile up at the server.

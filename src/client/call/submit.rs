@@ -91,8 +91,8 @@ impl Call<'_> {
         let armed = self
             .enqueue(client, frame, encoded, token, O::NAME, op.path())
             .map_err(|error| self.report_unqueued(client, O::NAME, op.path(), error))?;
-        // If the caller drops the `Pending`, its watch has to stay. A recipe has a handle that
-        // removes the watch.
+        // A watch set by a plain call must survive the drop of the `Pending`. A recipe's watch need
+        // not: the recipe holds a handle that removes it.
         slot.has_lasting_effect = armed.is_some() && !self.retries_until_deadline();
         Ok((Pending::new(op, decode_state, slot, self.deadline(), client.scope.clone()), armed))
     }
@@ -123,14 +123,21 @@ impl Call<'_> {
         // A callback is not called for a request that was never queued.
         let epoch = admit().inspect_err(|_| token.cancel_delivery())?;
         let queued = if encoded.is_empty {
-            // The reply goes through the IO thread, so that it reaches the event thread before that
-            // thread ends.
+            // No server is needed. Still pass the reply through the IO thread, so that a callback
+            // is queued before the event thread ends.
             scope.shared.in_flight_limit.force_acquire(0);
-            let body = Body::borrowed(multi::EMPTY);
+            let body = Body::borrowed(multi::END_MARKER);
             let outcome = Outcome::Reply(Reply { op: encoded.op, code: 0, zxid: 0, body });
             scope.shared.command(Command::Reply(token, outcome)).map(|()| None)
         } else {
-            scope.queue(frame, 1, encoded, token, epoch, Admission::Admitted(self.settings.waits))
+            scope.queue(
+                frame,
+                1,
+                encoded,
+                token,
+                epoch,
+                Admission::Admitted(self.settings.wait_policy),
+            )
         };
         queued.map_err(|_| scope.ended_error(op, path))
     }
@@ -165,7 +172,7 @@ impl Call<'_> {
         op: &'static str,
         path: &str,
     ) -> Result<u64> {
-        if self.settings.waits != WaitPolicy::AsConfigured && !self.is_urgent {
+        if self.settings.wait_policy != WaitPolicy::AsConfigured && !self.is_urgent {
             self.throttle(client)?;
         }
         let epoch = client.check_session(op, path)?;
@@ -190,7 +197,7 @@ impl Call<'_> {
         path: &str,
     ) -> Result<()> {
         let shared = client.shared();
-        let waits = match self.settings.waits {
+        let waits = match self.settings.wait_policy {
             WaitPolicy::AsConfigured => false,
             WaitPolicy::ForOwnRequests => self.progress.has_submitted.get(),
             WaitPolicy::Always => true,
@@ -202,14 +209,15 @@ impl Call<'_> {
         }
         // In a forked child, the lock of the list of waiters may be held for ever.
         client.check_fork(op, path)?;
-        let _registration = WaiterRegistration::new(self.cancel_sources().chain([&shared.waiters]));
+        let _registration =
+            WaiterRegistration::new(self.cancel_waiter_lists().chain([&shared.waiters]));
         let give_up = || client.check_session(op, path).is_err() || self.is_cancelled();
         if shared.in_flight_limit.acquire(count, bytes, self.deadline().0, give_up) {
             return Ok(());
         }
         client.check_session(op, path)?;
-        // The servers have kept the call waiting, and not other clients.
-        self.progress.replies.is_silent.set(true);
+        // The call waited for the servers, not for other clients. Its error must say so.
+        self.progress.reply_times.is_server_silent.set(true);
         if self.is_cancelled() {
             self.check()?;
         }
@@ -217,8 +225,8 @@ impl Call<'_> {
         Err(Error::Timeout { sent: false, at: At::new(op, path) })
     }
 
-    pub(in crate::client) fn waits(&self) -> WaitPolicy {
-        self.settings.waits
+    pub(in crate::client) fn wait_policy(&self) -> WaitPolicy {
+        self.settings.wait_policy
     }
 }
 
@@ -246,7 +254,7 @@ impl Scope {
     ) -> Result<WatchKey, IoThreadEnded> {
         let Encoded { op, mut change, callback, is_absolute, .. } = encoded;
         let armed = match change.as_deref_mut() {
-            Some(Change::Arm(arming)) => Some(self.arm(arming, callback, is_absolute)),
+            Some(Change::Arm(arming)) => Some(self.register_watch(arming, callback, is_absolute)),
             _ => None,
         };
         let waits =
@@ -265,7 +273,7 @@ impl Scope {
 
     /// Assigns an id to a watch and passes its callback to the event thread. This happens before
     /// the request is queued, so that no event can arrive first.
-    fn arm(
+    fn register_watch(
         &self,
         arming: &mut Arming<Sink>,
         callback: Option<WatchCallback>,
@@ -273,7 +281,7 @@ impl Scope {
     ) -> (Arc<str>, WatchId) {
         arming.id = WatchId(self.shared.next_id());
         if let Some(callback) = callback {
-            let callback = if is_absolute { callback } else { self.chrooted(callback) };
+            let callback = if is_absolute { callback } else { self.with_relative_paths(callback) };
             // If the event thread has ended, the request will be refused too.
             let _ = self.shared.events.send(Event::Watch(arming.id, callback));
         }
@@ -281,13 +289,13 @@ impl Scope {
     }
 
     /// Wraps a callback so that it gets paths relative to this handle's chroot.
-    fn chrooted(&self, mut callback: WatchCallback) -> WatchCallback {
+    fn with_relative_paths(&self, mut callback: WatchCallback) -> WatchCallback {
         if self.chroot.prefix().is_empty() {
             return callback;
         }
         let chroot = self.chroot.clone();
         Box::new(move |mut event| {
-            event.path = chroot.up(event.path);
+            event.path = chroot.to_client_path(event.path);
             callback(event);
         })
     }
@@ -317,7 +325,8 @@ pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) 
     Ok(())
 }
 
-/// Adds the likely cause to the error of a request with `len` bytes that has lost its connection.
+/// If a request of `len` bytes lost its connection and exceeds the servers' default limit, adds its
+/// size to the error as the likely cause.
 #[cold]
 pub(super) fn add_size_hint(error: Error, len: usize) -> Error {
     match error {

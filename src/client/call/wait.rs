@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
-use crate::client::call::pending::{self, Pending, WaitOutcome, give_up};
-use crate::client::rules::reread::{Coverage, Reread, RereadReason};
+use crate::client::call::pending::{self, Pending, WaitOutcome, abandon_request};
+use crate::client::rules::reread::{Reread, RereadReason, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::Watch;
@@ -25,17 +25,17 @@ pub(crate) trait Signal {
     /// Whether it has happened. This sends no request.
     fn is_set(&self) -> bool;
 
-    /// Starts the reads that are due, if the signal depends on a node. Does not wait for them.
-    /// Returns when to call this again.
+    /// If the signal depends on a node, starts any reads of the node that are due, without waiting
+    /// for them. Returns when to call this again.
     fn refresh(&self) -> Deadline {
         Deadline::NEVER
     }
 
-    /// Returns the list that is woken when it happens.
+    /// Returns the waiters that are woken when the signal is set.
     fn waiters(&self) -> &Waiters;
 }
 
-/// A watch is set when it has an event, or has ended.
+/// As a signal, a watch counts as set once it has an event or has ended.
 impl Signal for Watch {
     fn is_set(&self) -> bool {
         self.has_news()
@@ -46,7 +46,7 @@ impl Signal for Watch {
     }
 }
 
-/// A session is set when it is lost.
+/// As a signal, a session counts as set once it is lost.
 impl Signal for Session {
     fn is_set(&self) -> bool {
         self.wait_lost(Duration::ZERO).is_some()
@@ -62,14 +62,14 @@ impl Signal for Session {
 pub(crate) enum WakeReason {
     /// A watch has an event, or there was no watch.
     Event,
-    /// The given time has come.
-    Time,
+    /// The `until` deadline that the caller passed is over.
+    Deadline,
     /// There was no event, but a [`Reread`] is due. The caller must read the nodes again.
-    Check,
+    RereadDue,
 }
 
 impl Call<'_> {
-    /// Waits until one of the watches has an event, or the nodes must be read again without one.
+    /// Waits until one of the watches has an event, or a [`Reread`] is due.
     pub(crate) fn wait_for(&self, watches: &[&Watch]) -> Result<WakeReason> {
         self.wait_for_until(watches, Deadline::NEVER)
     }
@@ -79,18 +79,18 @@ impl Call<'_> {
         self.wait_for_signals(watches, until)
     }
 
-    /// Like [`wait_for_until`](Self::wait_for_until), for anything that stands in for a watch.
+    /// Like [`wait_for_until`](Self::wait_for_until), but for any kind of [`Signal`].
     pub(crate) fn wait_for_signals(
         &self,
         watches: &[&impl Signal],
         until: Deadline,
     ) -> Result<WakeReason> {
-        let reread = self.client().scope().schedule_reread(Coverage::Changes);
+        let reread = self.client().scope().schedule_reread(WatchCoverage::ChangesUntilReconnect);
         self.wait_for_reread(watches, reread, until)
     }
 
-    /// Like [`wait_for_signals`](Self::wait_for_signals), for watches that were set earlier, when
-    /// `reread` was scheduled.
+    /// Like [`wait_for_signals`](Self::wait_for_signals), but uses the caller's `reread` instead of
+    /// scheduling one now. Use it for watches that were set earlier.
     pub(crate) fn wait_for_reread(
         &self,
         watches: &[&impl Signal],
@@ -106,8 +106,8 @@ impl Call<'_> {
         };
         Ok(match self.sleep(&lists, until.min(reread.deadline()), reason)? {
             Some(RereadReason::Event) => WakeReason::Event,
-            Some(RereadReason::Interval) | None if until.is_over() => WakeReason::Time,
-            Some(RereadReason::Interval | RereadReason::Reconnect) | None => WakeReason::Check,
+            Some(RereadReason::Interval) | None if until.is_over() => WakeReason::Deadline,
+            Some(RereadReason::Interval | RereadReason::Reconnect) | None => WakeReason::RereadDue,
         })
     }
 
@@ -124,8 +124,8 @@ impl Call<'_> {
         self.pause(left.map_or(pause, |left| pause.min(left / 4)))
     }
 
-    /// Does `work` in the current session, and again in the next one if the session expires
-    /// meanwhile. A handle that is bound to a session has no next one.
+    /// Does `work` in the current session. If the session expires meanwhile, repeats `work` in the
+    /// next session, unless `client` is bound to the expired session.
     pub(crate) fn in_a_session<T>(
         &self,
         client: &Client,
@@ -133,7 +133,7 @@ impl Call<'_> {
     ) -> Result<T> {
         loop {
             match work(&self.session(client)?) {
-                Err(error) if client.scope.is_renewed_after(&error) => self.check()?,
+                Err(error) if client.scope.survives_expiry(&error) => self.check()?,
                 done => return done,
             }
         }
@@ -142,7 +142,7 @@ impl Call<'_> {
     /// Returns the current session. Waits for one while there is none.
     pub(crate) fn session(&self, client: &Client) -> Result<Session> {
         self.wait_until(&[&client.shared().waiters], || match client.session() {
-            Err(error) if client.scope.is_renewed_after(&error) => None,
+            Err(error) if client.scope.survives_expiry(&error) => None,
             session => Some(session),
         })?
     }
@@ -157,8 +157,9 @@ impl Call<'_> {
         result
     }
 
-    /// Waits for the outcome in `slot`. A primary write is one that is not
-    /// [auxiliary](Self::auxiliary), so the caller needs its outcome.
+    /// Waits for the outcome in `slot`. `is_primary_write` is true for a write that is not
+    /// [auxiliary](Self::auxiliary). The caller needs the outcome of such a write, so the wait
+    /// continues after a cancel.
     #[inline]
     pub(in crate::client) fn wait_for_reply(
         &self,
@@ -182,11 +183,12 @@ impl Call<'_> {
         }
     }
 
-    /// Continues to wait for the `reply` to a write, while there is a connection, after the call
-    /// has ended.
+    /// After a cancel or a timeout, keeps waiting for the `reply` to a write as long as the client
+    /// is connected.
     ///
-    /// In a call that waits for other clients, the reply may take [`MIN_WRITE_WAIT`] even beyond
-    /// the deadline. Otherwise a queue would lose an item that is taken just at the deadline.
+    /// The wait ends at the call's deadline. But a call that waits for other clients gives the
+    /// reply at least [`MIN_WRITE_WAIT`]. Otherwise a queue would lose an item that is taken just
+    /// at the deadline.
     pub(crate) fn wait_for_write<T>(
         &self,
         shared: &Shared,
@@ -219,7 +221,7 @@ impl Call<'_> {
         }
         let is_cancelled =
             call_error.recipe() == Some(&RecipeError::Cancelled) && !self.deadline().is_over();
-        Ok(WaitOutcome::Outcome(match give_up(slot, &scope.shared) {
+        Ok(WaitOutcome::Outcome(match abandon_request(slot, &scope.shared) {
             Err(outcome) => outcome,
             Ok(false) if is_cancelled => return Err(call_error),
             Ok(true) if is_cancelled => Outcome::Failed(Failure::ConnectionLoss { sent: true }),
@@ -235,7 +237,7 @@ impl Call<'_> {
         sent: Instant,
         call_error: Error,
     ) -> Result<WaitOutcome> {
-        let was_sent = match give_up(slot, &scope.shared) {
+        let was_sent = match abandon_request(slot, &scope.shared) {
             Ok(was_sent) => was_sent,
             Err(outcome) => return Ok(WaitOutcome::Outcome(outcome)),
         };
@@ -243,16 +245,16 @@ impl Call<'_> {
             Background::of_scope(scope.clone()).count_abandoned();
         }
         // Whether the server is silent decides which error `check` returns.
-        self.progress.replies.note_no_reply(sent.elapsed());
+        self.progress.reply_times.note_no_reply(sent.elapsed());
         let error = self.check().err().unwrap_or(call_error);
         if matches!(error, Error::Timeout { .. }) {
             scope.shared.counters.timeouts.increment();
         }
-        Err(error.with_unsure(was_sent))
+        Err(error.with_maybe_applied(was_sent))
     }
 
-    /// Sleeps until `ready` returns something. Each change that `ready` looks for must wake one of
-    /// the `lists`.
+    /// Sleeps until `ready` returns something. Whenever the result of `ready` may change, one of
+    /// the `lists` must be woken.
     pub(crate) fn wait_until<T>(
         &self,
         lists: &[&Waiters],
@@ -277,12 +279,12 @@ impl Call<'_> {
         }
         // In a forked child, nobody would wake this thread.
         self.settings.client.check_fork(self.settings.label.op, self.settings.path)?;
-        // A wait for other clients wakes up after each reconnect and each reread interval, so this
-        // refresh runs often enough.
+        // One refresh per sleep is enough: a wait for other clients wakes up after each reconnect
+        // and after each reread interval.
         if let Some(interrupt) = self.interrupt {
             interrupt.refresh();
         }
-        let lists = lists.iter().copied().chain(self.cancel_sources());
+        let lists = lists.iter().copied().chain(self.cancel_waiter_lists());
         let mut found = None;
         waiters::sleep(lists, until.min(self.deadline()).0, || {
             found = ready();
@@ -310,9 +312,9 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Returns the lists whose changes can cancel the call. A `Cancel` needs no list, because it
-    /// unparks the thread directly.
-    pub(super) fn cancel_sources(&self) -> impl Iterator<Item = &Waiters> {
+    /// Returns the waiter lists to join in order to notice a cancellation. A `Cancel` needs no
+    /// list, because it unparks the thread directly.
+    pub(super) fn cancel_waiter_lists(&self) -> impl Iterator<Item = &Waiters> {
         let state = if self.defers_cancel { Some(&self.client().shared().waiters) } else { None };
         self.interrupt.map(Signal::waiters).into_iter().chain(state)
     }
@@ -322,5 +324,5 @@ impl Call<'_> {
     }
 }
 
-/// How long the reply to a write may take, however soon the deadline of the call is.
+/// The minimum time to wait for the reply to a write, even if the call's deadline comes sooner.
 const MIN_WRITE_WAIT: Duration = Duration::from_secs(1);

@@ -31,7 +31,7 @@ pub struct Sync<'a> {
     path: Cow<'a, str>,
 }
 
-/// Returns the number of all nodes below a path. Requires ZooKeeper 3.6.
+/// Returns the number of nodes below a path, at any depth. Requires ZooKeeper 3.6.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetAllChildrenNumber<'a> {
@@ -95,7 +95,7 @@ macro_rules! path_operation {
 
 path_operation!(Sync, Sync, "sync", "Syncs `path`, which need not exist.", String, |answer| {
     let Answer { body, chroot, .. } = answer.ok()?;
-    Ok(chroot.up(body.read(reply::path)?))
+    Ok(chroot.to_client_path(body.read(reply::decode_path)?))
 });
 
 path_operation!(
@@ -104,7 +104,7 @@ path_operation!(
     "get_all_children_number",
     "Counts the nodes below `path`.",
     i32,
-    |answer| Ok(answer.ok()?.body.read(reply::count)?)
+    |answer| Ok(answer.ok()?.body.read(reply::decode_count)?)
 );
 
 path_operation!(
@@ -117,9 +117,9 @@ path_operation!(
         let Answer { body, chroot, .. } = answer.ok()?;
         // The reply contains the server's paths, which the Java client does not convert. The server
         // compares them as text, so for `/app` it also returns nodes under `/application`.
-        let paths = body.read(reply::children)?;
+        let paths = body.read(reply::decode_children)?;
         let inside = paths.into_iter().filter(|path| chroot.contains(path));
-        Ok(inside.map(|path| chroot.up(path)).collect())
+        Ok(inside.map(|path| chroot.to_client_path(path)).collect())
     }
 );
 
@@ -152,7 +152,7 @@ impl Operation for WhoAmI {
     type Reply = Vec<AuthInfo>;
 
     fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
-        Ok(answer.ok()?.body.read(reply::client_infos)?)
+        Ok(answer.ok()?.body.read(reply::decode_auth_infos)?)
     }
 }
 

@@ -142,7 +142,8 @@ impl<'a> Create<'a> {
     pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
         let write =
             if self.is_sequential() { WriteKind::CreateSequential } else { WriteKind::Create };
-        let path = chroot.down_to_write("create", &self.path, write, self.data.as_deref())?;
+        let path =
+            chroot.to_server_path_for_write("create", &self.path, write, self.data.as_deref())?;
         Ok((self.opcode()?, path))
     }
 
@@ -223,13 +224,13 @@ impl Operation for Create<'_> {
     fn decode(answer: Answer<'_>, (): ()) -> Result<Created, ReplyError> {
         let Answer { op, body, chroot, zxid, .. } = answer.ok()?;
         let (path, stat) = match op {
-            OpCode::Create => (body.read(reply::path)?, None),
+            OpCode::Create => (body.read(reply::decode_path)?, None),
             _ => {
-                let (path, stat) = body.read(reply::path_and_stat)?;
+                let (path, stat) = body.read(reply::decode_path_and_stat)?;
                 (path, Some(stat))
             }
         };
-        Ok(Created { path: chroot.up(path), stat, zxid })
+        Ok(Created { path: chroot.to_client_path(path), stat, zxid })
     }
 }
 
@@ -239,7 +240,8 @@ fn ttl_ms(ttl: Duration) -> Option<i64> {
     if (1..=MAX_TTL_MS).contains(&ms) { Some(ms) } else { None }
 }
 
-/// Source: `EphemeralType.java`, which reserves 40 bits for the TTL.
+/// The longest TTL in milliseconds. Source: `EphemeralType.java`, which reserves 40 bits for the
+/// TTL.
 const MAX_TTL_MS: i64 = 0xff_ffff_ffff;
 
 #[cfg(test)]

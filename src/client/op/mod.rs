@@ -93,7 +93,8 @@ pub(crate) mod sealed {
             false
         }
 
-        /// Whether the operation sets a watch, so that it can be encoded only once.
+        /// Whether the operation sets a watch. Encoding consumes the watcher, so such an operation
+        /// can be encoded only once.
         fn sets_watch(&self) -> bool {
             false
         }
@@ -122,8 +123,8 @@ pub(crate) mod sealed {
     pub enum ReplyError {
         /// The server returned an error code.
         Code(Code),
-        /// One operation of a transaction was refused: its index, code, name and path, and whether
-        /// it was the check of a guard's node.
+        /// One operation of a transaction was refused. `is_lost` is true if it was a guard's check,
+        /// and has shown that the guard's node is gone.
         Member { index: usize, code: Code, op: &'static str, path: Box<str>, is_lost: bool },
         /// The bytes cannot be decoded.
         Bytes(DecodeError),
@@ -140,18 +141,20 @@ pub(crate) mod sealed {
 
 use sealed::{Answer, ReplyError};
 
-/// What the client must know about an encoded request. It is small because each one is moved a few
-/// times.
+/// What the client must know about an encoded request. Keep it small: it is moved several times per
+/// request.
 #[doc(hidden)]
 pub struct Encoded {
     pub(crate) op: OpCode,
-    /// The request's effect on watches. A watch that it sets has no id yet.
+    /// How the request adds or removes watches. A new watch gets its id later, when the request is
+    /// queued.
     pub(crate) change: Option<Box<Change<Sink>>>,
-    /// The callback of the watch that the request sets, unless the watch has a handle.
+    /// The callback of the new watch. `None` if the request sets no watch, or the events go to a
+    /// handle.
     pub(crate) callback: Option<WatchCallback>,
-    /// The path is the server's path, whatever the chroot of the handle.
+    /// Whether the request ignores the handle's chroot.
     pub(crate) is_absolute: bool,
-    /// The request has no operations, so its reply is known in advance.
+    /// Whether this is a multi request without operations. The client then answers it itself.
     pub(crate) is_empty: bool,
 }
 
@@ -168,8 +171,8 @@ impl Encoded {
     }
 
     fn new(out: &mut Buffer, op: OpCode, body_len: usize, body: impl FnOnce(&mut Vec<u8>)) -> Self {
-        out.make_room(12 + body_len);
-        frame::request(out, op, body);
+        out.reserve_pooled(12 + body_len);
+        frame::append_request(out, op, body);
         Self::without_watch(op)
     }
 
@@ -208,7 +211,8 @@ impl Answer<'_> {
 }
 
 impl ReplyError {
-    /// Converts this to the error of a call at `at`, which `who` made with `chroot`.
+    /// Converts this to an [`Error`] for the operation `at`. The message of a refusal may mention
+    /// the `chroot`, or the client's identities (`who`).
     pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot, who: &Identities) -> Error {
         match self {
             Self::Code(Code::SessionExpired) => Error::SessionExpired { sent: true, at },
@@ -218,7 +222,7 @@ impl ReplyError {
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
             Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot, who) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = with_context(At::new(op, path), code, chroot, who).with_lost(is_lost);
+                let at = with_context(At::new(op, path), code, chroot, who).with_hold_lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -227,7 +231,7 @@ impl ReplyError {
     }
 }
 
-/// Adds the chroot to the location of an error, and the client's identities after `NoAuth`.
+/// Adds the chroot to `at`. For `NoAuth`, also adds the client's identities.
 fn with_context(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
     let at = at.with_chroot(chroot.prefix());
     if code == Code::NoAuth { at.with_identities(who.to_string()) } else { at }
@@ -240,5 +244,5 @@ pub(super) fn server_path<'a>(
     chroot: &Chroot,
 ) -> Result<std::borrow::Cow<'a, str>> {
     path::validate(path).map_err(|why| Error::invalid(op, path, why))?;
-    Ok(chroot.down(path))
+    Ok(chroot.to_server_path(path))
 }

@@ -50,8 +50,8 @@ macro_rules! watched_read {
 
             /// Sets a one-shot watch like [`watch`](Self::watch), but also calls `callback` when
             /// the session's [state](crate::SessionState) changes, with an event of the kind
-            /// [`EventKind::StateChanged`](crate::EventKind::StateChanged). This ends with the
-            /// watch's own event. Watches of the C and Java clients always do this.
+            /// [`EventKind::StateChanged`](crate::EventKind::StateChanged). These calls stop once
+            /// the watch has fired. Watches of the C and Java clients always do this.
             ///
             /// Use it if your program must know when its data may be out of date: while the client
             /// is disconnected, no watch reports a change.
@@ -113,7 +113,7 @@ watched_read! {
     Exists, Exists, Data, "exists", Option<Stat>,
     |answer| match answer.code {
         Code::NoNode => Ok(None),
-        _ => Ok(Some(answer.ok()?.body.read(reply::stat)?)),
+        _ => Ok(Some(answer.ok()?.body.read(reply::decode_stat)?)),
     }
 }
 
@@ -192,7 +192,7 @@ impl Operation for GetAcl<'_> {
     type Reply = (Vec<Acl>, Stat);
 
     fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
-        Ok(answer.ok()?.body.read(reply::acl)?)
+        Ok(answer.ok()?.body.read(reply::decode_acl)?)
     }
 }
 
@@ -293,7 +293,7 @@ impl Operation for MultiRead {
     type Reply = Vec<ReadOutcome>;
 
     fn decode(answer: Answer<'_>, asked: usize) -> Result<Self::Reply, ReplyError> {
-        let results = answer.ok()?.body.read(multi::results)?;
+        let results = answer.ok()?.body.read(multi::decode_results)?;
         if results.len() != asked {
             return Err(ReplyError::Shape("the number of results differs from that of the reads"));
         }

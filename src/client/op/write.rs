@@ -85,7 +85,12 @@ impl<'a> SetData<'a> {
 
     #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.down_to_write("set_data", &self.path, WriteKind::SetData, self.data.as_deref())
+        chroot.to_server_path_for_write(
+            "set_data",
+            &self.path,
+            WriteKind::SetData,
+            self.data.as_deref(),
+        )
     }
 }
 
@@ -113,7 +118,7 @@ impl Operation for SetData<'_> {
     type Reply = Stat;
 
     fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, ReplyError> {
-        Ok(answer.ok()?.body.read(reply::stat)?)
+        Ok(answer.ok()?.body.read(reply::decode_stat)?)
     }
 }
 
@@ -148,7 +153,7 @@ impl<'a> Delete<'a> {
 
     #[inline(always)]
     pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.down_to_write("delete", &self.path, WriteKind::Delete, None)
+        chroot.to_server_path_for_write("delete", &self.path, WriteKind::Delete, None)
     }
 }
 
@@ -212,7 +217,8 @@ impl Encode for SetAcl<'_> {
     }
 
     fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = chroot.down_to_write("set_acl", &self.path, WriteKind::SetAcl, None)?;
+        let path =
+            chroot.to_server_path_for_write("set_acl", &self.path, WriteKind::SetAcl, None)?;
         if self.acl.is_empty() {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));
@@ -230,7 +236,7 @@ impl Operation for SetAcl<'_> {
     type Reply = Stat;
 
     fn decode(answer: Answer<'_>, (): ()) -> Result<Stat, ReplyError> {
-        Ok(answer.ok()?.body.read(reply::stat)?)
+        Ok(answer.ok()?.body.read(reply::decode_stat)?)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The safety rules, as values without IO and without a clock.
+//! The rules for retries, rereads and missing parents. They do no IO and read no clock.
 //!
 //! | question | file |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | when is a watched node read again, and when does a `sync` go first? | [`reread`] |
 //! | which missing parent is created next? | [`parents`] |
 //!
-//! Code waits for replies in four ways. Each of them only sends and waits, and asks these values
-//! what to do next:
+//! Four kinds of code wait for replies. Each only sends and waits, and asks these rules what to do
+//! next:
 //!
 //! | who waits | on which thread |
 //! |---|---|

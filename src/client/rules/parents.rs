@@ -1,4 +1,4 @@
-//! Which request creates a path whose parents may be missing.
+//! Chooses the next request when creating a path whose parents may be missing.
 //!
 //! The walk begins with the path itself, because its parent usually exists. It goes towards the
 //! root until a node exists, and then back down.
@@ -20,15 +20,16 @@ pub(crate) struct PathModes {
 /// The nodes of a path that are still to be created.
 #[derive(Debug)]
 pub(crate) struct ParentWalk {
-    /// The last node is created next.
-    missing: Vec<MissingNode>,
+    /// A stack: the node on top is created next.
+    missing_nodes: Vec<MissingNode>,
     /// The handle's chroot, or "/" if it has none.
     chroot: String,
     modes: PathModes,
     /// The handle's mode for parents, or `Persistent` if the servers have no containers.
     default_mode: CreateMode,
-    /// The `NoAuth` of the last create, while it is unknown whether that node exists.
-    refusal: Option<Error>,
+    /// The `NoAuth` error of the last create. It is kept until an `exists` shows whether the node
+    /// was there already.
+    no_auth_error: Option<Error>,
 }
 
 /// A node that may be missing.
@@ -61,12 +62,18 @@ impl ParentWalk {
         default_mode: CreateMode,
     ) -> Self {
         let leaf = MissingNode { path: path.to_owned(), is_absolute: false, is_leaf: true };
-        Self { missing: vec![leaf], chroot: chroot.to_owned(), modes, default_mode, refusal: None }
+        Self {
+            missing_nodes: vec![leaf],
+            chroot: chroot.to_owned(),
+            modes,
+            default_mode,
+            no_auth_error: None,
+        }
     }
 
     pub(crate) fn next_step(&self) -> ParentStep<'_> {
-        let Some(node) = self.missing.last() else { return ParentStep::Done };
-        if self.refusal.is_some() {
+        let Some(node) = self.missing_nodes.last() else { return ParentStep::Done };
+        if self.no_auth_error.is_some() {
             return ParentStep::Exists(node);
         }
         let chosen_mode = self.chosen_mode(node);
@@ -74,9 +81,9 @@ impl ParentWalk {
         ParentStep::Create { node, mode, is_implicit: chosen_mode.is_none() }
     }
 
-    /// Takes the reply to a create. Fails if the path cannot be created.
+    /// Handles the reply to a create. Fails if the path cannot be created.
     pub(crate) fn after_create(&mut self, reply: Result<()>) -> Result<()> {
-        let Some(node) = self.missing.pop() else { return Ok(()) };
+        let Some(node) = self.missing_nodes.pop() else { return Ok(()) };
         let Err(error) = reply else { return Ok(()) };
         let is_implicit_container =
             self.chosen_mode(&node).is_none() && self.default_mode == CreateMode::Container;
@@ -84,33 +91,33 @@ impl ParentWalk {
             (Some(Code::NodeExists), _) => {}
             (Some(Code::NoNode), Some(parent)) => {
                 let parent = MissingNode { path: parent.to_owned(), is_leaf: false, ..node };
-                self.missing.extend([node, parent]);
+                self.missing_nodes.extend([node, parent]);
             }
-            // The handle's root is missing, so the walk continues in the chroot.
+            // The chroot's node is missing, so create it and its ancestors too.
             (Some(Code::NoNode), None) if !node.is_absolute && self.chroot != "/" => {
                 let path = self.chroot.clone();
-                self.missing.push(MissingNode { path, is_absolute: true, is_leaf: false });
+                self.missing_nodes.push(MissingNode { path, is_absolute: true, is_leaf: false });
             }
             (Some(Code::Unimplemented), _) if is_implicit_container => {
                 self.default_mode = CreateMode::Persistent;
-                self.missing.push(node);
+                self.missing_nodes.push(node);
             }
             // The server checks the parent's ACL before it checks whether the node exists.
             (Some(Code::NoAuth), _) => {
-                self.refusal = Some(error);
-                self.missing.push(node);
+                self.no_auth_error = Some(error);
+                self.missing_nodes.push(node);
             }
             _ => return Err(error),
         }
         Ok(())
     }
 
-    /// Takes the result of an `exists`. Fails if the node is missing and may not be created.
+    /// Handles the result of an `exists`. Fails if the node is missing and may not be created.
     pub(crate) fn after_exists(&mut self, exists: bool) -> Result<()> {
-        match self.refusal.take() {
-            Some(refusal) if !exists => Err(refusal),
+        match self.no_auth_error.take() {
+            Some(no_auth_error) if !exists => Err(no_auth_error),
             _ => {
-                self.missing.pop();
+                self.missing_nodes.pop();
                 Ok(())
             }
         }

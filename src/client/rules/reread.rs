@@ -16,46 +16,50 @@ use crate::error::{Error, Result};
 use crate::proto::code::Code;
 use crate::session::state::SessionState;
 
-/// Identifies a session and its connection. Both are counted over the life of the client.
+/// Identifies a session and its connection. `epoch` counts the client's sessions, and `number`
+/// counts its connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionConnection {
     pub(crate) epoch: u64,
     pub(crate) number: u64,
 }
 
-/// What a reader learns between two reads, from its watches or in other ways.
+/// What a reader is notified of between two reads. This decides when it must read again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Coverage {
-    /// Changes, but only on the connection of the read.
-    Changes,
-    /// Changes and reconnects. The reader treats a reconnect as an event.
+pub(crate) enum WatchCoverage {
+    /// The reader is notified of changes, but only until the client reconnects.
+    ChangesUntilReconnect,
+    /// The reader is notified of changes and of reconnects, and treats both as events.
     ChangesAndReconnects,
-    /// The changes of a tree with this number of `nodes`. A persistent watch `reports_reconnects`.
+    /// The reader is notified of changes in a tree of `nodes` nodes. `reports_reconnects` is true
+    /// if it uses a persistent watch.
     Tree { nodes: usize, reports_reconnects: bool },
-    /// The deletion of the node, which is all that the reader needs. Servers report a missing node
-    /// after a reconnect too.
+    /// The reader only needs to know when the node is deleted. Servers report that even after a
+    /// reconnect.
     Deletion,
-    /// Like `Deletion`, for a reader that has to visit the node at this interval anyway.
+    /// Like `Deletion`, but the reader has to access the node at this interval anyway.
     DeletionEvery(Duration),
-    /// Nothing, because this client may not read the node.
-    Nothing,
+    /// The reader may get no event, for example because this client may not read the node.
+    NoEvents,
 }
 
-impl Coverage {
+impl WatchCoverage {
     fn interval(self) -> Duration {
         match self {
-            Self::Changes | Self::ChangesAndReconnects | Self::Deletion => REREAD_INTERVAL,
+            Self::ChangesUntilReconnect | Self::ChangesAndReconnects | Self::Deletion => {
+                REREAD_INTERVAL
+            }
             Self::Tree { nodes, .. } => {
                 let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
                 REREAD_INTERVAL.max(REREAD_INTERVAL_PER_NODE.saturating_mul(nodes))
             }
             Self::DeletionEvery(interval) => interval,
-            Self::Nothing => UNREADABLE_POLL_INTERVAL,
+            Self::NoEvents => UNREADABLE_POLL_INTERVAL,
         }
     }
 
     fn ends_with_connection(self) -> bool {
-        matches!(self, Self::Changes | Self::Tree { reports_reconnects: false, .. })
+        matches!(self, Self::ChangesUntilReconnect | Self::Tree { reports_reconnects: false, .. })
     }
 }
 
@@ -70,16 +74,16 @@ pub(crate) enum RereadReason {
 /// When the next read of a node is due.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reread {
-    coverage: Coverage,
+    coverage: WatchCoverage,
     /// The connection of the last read.
     connection: SessionConnection,
     deadline: Deadline,
 }
 
 impl Reread {
-    /// Schedules the read that follows a read on `connection` at the time `now`.
+    /// Schedules the next read. The last read used `connection`, and happened at `now`.
     pub(crate) fn after_read(
-        coverage: Coverage,
+        coverage: WatchCoverage,
         connection: SessionConnection,
         now: Instant,
     ) -> Self {
@@ -116,24 +120,26 @@ impl Reread {
         self.deadline
     }
 
-    /// Whether a read on `connection` needs a `sync` first, or it might show an older state than
-    /// the last read.
+    /// Whether a read on `connection` needs a `sync` first. That is so in a new session, whose
+    /// server may be behind the server of the last read.
     pub(crate) fn needs_sync(&self, connection: SessionConnection) -> bool {
         connection.epoch != self.connection.epoch
     }
 }
 
-/// Whether a call has to read behind a `sync` before it reports that a node is missing. A lagging
-/// server may not have the node yet. A call `is_synced` after its own `sync` or write.
+/// Whether a call must send a `sync` and read again before it reports that a node is missing. A
+/// lagging server may not have the node yet. `is_synced` is true if the call has already sent a
+/// `sync` or a write.
 ///
 /// A read-only server cannot reach the leader, so the call has to believe that server.
-pub(crate) fn must_confirm(is_synced: bool, state: SessionState) -> bool {
+pub(crate) fn must_confirm_absence(is_synced: bool, state: SessionState) -> bool {
     !is_synced && state != SessionState::ReadOnly
 }
 
 /// Interprets the reply to the `sync` that begins a session. If the server has no quorum, or
-/// refuses for good, the reader continues with the data that this server has.
-pub(crate) fn caught_up<T>(reply: Result<T>) -> Result<()> {
+/// refuses with a permanent error, this succeeds, and the reader continues with the data that this
+/// server has.
+pub(crate) fn tolerate_refused_sync<T>(reply: Result<T>) -> Result<()> {
     match reply {
         Err(error) if error.code() == Some(Code::NotReadOnly) => Ok(()),
         Err(error @ Error::Refused { .. }) if !error.is_transient() => Ok(()),
@@ -144,8 +150,8 @@ pub(crate) fn caught_up<T>(reply: Result<T>) -> Result<()> {
 /// The longest time between two reads of a watched node.
 pub(crate) const REREAD_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The interval of a large tree, for each of its nodes. This limits a cache to 100 reads per second
-/// on average.
+/// For a large tree, the reread interval is this time multiplied by the number of nodes. This
+/// limits a cache to 100 reads per second on average.
 const REREAD_INTERVAL_PER_NODE: Duration = Duration::from_millis(10);
 
 /// How often a waiter checks a node that this client may not read.
@@ -170,17 +176,17 @@ mod tests {
 
     #[test]
     fn read_is_due_after_an_event_an_unreported_reconnect_or_the_interval() {
-        let tree = |nodes, reports_reconnects| Coverage::Tree { nodes, reports_reconnects };
+        let tree = |nodes, reports_reconnects| WatchCoverage::Tree { nodes, reports_reconnects };
         let start = Instant::now();
         for (coverage, seconds, after_reconnect) in [
-            (Coverage::Changes, 20, Some(RereadReason::Reconnect)),
-            (Coverage::ChangesAndReconnects, 20, None),
+            (WatchCoverage::ChangesUntilReconnect, 20, Some(RereadReason::Reconnect)),
+            (WatchCoverage::ChangesAndReconnects, 20, None),
             (tree(1, false), 20, Some(RereadReason::Reconnect)),
             (tree(2_000, true), 20, None),
             (tree(10_000, true), 100, None),
-            (Coverage::Deletion, 20, None),
-            (Coverage::DeletionEvery(Duration::from_secs(45)), 45, None),
-            (Coverage::Nothing, 2, None),
+            (WatchCoverage::Deletion, 20, None),
+            (WatchCoverage::DeletionEvery(Duration::from_secs(45)), 45, None),
+            (WatchCoverage::NoEvents, 2, None),
         ] {
             let reread = Reread::after_read(coverage, FIRST, start);
             let end = start + Duration::from_secs(seconds);
@@ -200,7 +206,7 @@ mod tests {
     #[test]
     fn only_a_new_session_needs_a_sync_however_long_the_read_is_postponed() {
         let start = Instant::now();
-        let mut reread = Reread::after_read(Coverage::Changes, FIRST, start);
+        let mut reread = Reread::after_read(WatchCoverage::ChangesUntilReconnect, FIRST, start);
         reread.postpone(start + REREAD_INTERVAL);
         assert_eq!(reread.deadline(), Deadline(Some(start + 2 * REREAD_INTERVAL)));
         let needs_sync = [FIRST, RECONNECTED, NEXT_SESSION].map(|now| reread.needs_sync(now));
@@ -215,7 +221,7 @@ mod tests {
             (false, SessionState::ReadOnly, false),
             (true, SessionState::Connected, false),
         ] {
-            assert_eq!(must_confirm(is_synced, state), expected, "{is_synced}, {state}");
+            assert_eq!(must_confirm_absence(is_synced, state), expected, "{is_synced}, {state}");
         }
     }
 
@@ -229,7 +235,11 @@ mod tests {
             (Error::ConnectionLoss { sent: true, at: at() }, false),
             (Error::SessionExpired { sent: true, at: at() }, false),
         ] {
-            assert_eq!(caught_up::<()>(Err(error.clone())).is_ok(), continues, "{error}");
+            assert_eq!(
+                tolerate_refused_sync::<()>(Err(error.clone())).is_ok(),
+                continues,
+                "{error}"
+            );
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Whether a failed request is sent again, and after which backoff.
 //!
 //! [`Attempts`] decides about one request. A [`RetryPacer`] sees all replies of one call or task.
-//! It delays the next request after a refusal, and counts the retry. So it also covers a recipe
-//! that has to find out what became of a lost write before it sends the write again.
+//! It delays the next request after a refusal, and counts the retry. This works even if the next
+//! request is a different one, as when a recipe checks whether a lost write was applied.
 
 use std::time::{Duration, Instant};
 
@@ -18,14 +18,15 @@ use crate::session::counters::CallerCounter;
 /// Whether a request may be sent again after its reply was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// Yes: it changes nothing.
+    /// May be sent again, because it changes nothing.
     Read,
-    /// Yes: a second attempt does no harm. If the server refuses the second attempt, the first may
-    /// be the reason, and the error says [`Applied::Unknown`].
+    /// May be sent again, because applying it twice does no harm. If the server refuses the second
+    /// attempt, the first attempt may be the cause, so the error says [`Applied::Unknown`].
     Idempotent,
-    /// No. The caller gets the error, which says [`Applied::Unknown`].
+    /// Is sent again only if it was certainly not applied, or the handle's policy declares it
+    /// idempotent. Otherwise the caller gets an error that says [`Applied::Unknown`].
     IfNotApplied,
-    /// No, and not after any other failure either. The caller decides what to send next.
+    /// Is never sent again, whatever the failure. The caller decides what to send next.
     Never,
 }
 
@@ -41,11 +42,11 @@ pub(crate) struct Binding {
 impl Binding {
     /// Whether a recipe continues after `error`. Recipes ignore the pipeline of their handle.
     pub(crate) fn is_retryable(self, error: &Error) -> bool {
-        error.is_transient() || self.is_renewed_after(error)
+        error.is_transient() || self.survives_expiry(error)
     }
 
-    /// Whether `error` is the end of a session, and the handle continues in the next session.
-    pub(crate) fn is_renewed_after(self, error: &Error) -> bool {
+    /// Whether `error` is a session expiry that the handle survives by using the next session.
+    pub(crate) fn survives_expiry(self, error: &Error) -> bool {
         matches!(error, Error::SessionExpired { .. }) && !self.is_pinned
     }
 
@@ -70,7 +71,7 @@ pub(crate) enum RetryLimit<'a> {
 /// What follows a failed attempt.
 #[derive(Debug)]
 pub(crate) enum AfterFailure {
-    /// Send the request again. Only a policy asks for a `delay`.
+    /// Send the request again. `delay` is zero unless a `RetryPolicy` applies.
     Retry { delay: Duration },
     /// Return this error, which also says what became of the earlier attempts.
     Fail(Error),
@@ -79,38 +80,40 @@ pub(crate) enum AfterFailure {
 /// The failed attempts of one request.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {
-    failures: u32,
+    failure_count: u32,
     /// The error of the last attempt that may have been applied.
-    lost: Option<Error>,
+    lost_attempt: Option<Error>,
 }
 
 impl Attempts {
     /// Records that an attempt has failed with `error`, and decides what follows.
-    pub(crate) fn after(
+    pub(crate) fn on_failure(
         &mut self,
         error: Error,
         repeat: Repeat,
         binding: Binding,
         mut limit: RetryLimit<'_>,
     ) -> AfterFailure {
-        self.failures = self.failures.saturating_add(1);
+        self.failure_count = self.failure_count.saturating_add(1);
         if let Some(delay) = self.delay(&error, repeat, binding, &mut limit) {
             if error.applied() == Applied::Unknown {
-                self.lost = Some(error);
+                self.lost_attempt = Some(error);
             }
             return AfterFailure::Retry { delay };
         }
         AfterFailure::Fail(match (repeat, limit) {
-            // A plain read reports that an earlier attempt was sent.
-            (Repeat::Read, RetryLimit::Policy { .. }) => error.after(self.lost.take()),
-            _ => self.give_up(error, repeat),
+            // If an earlier attempt of a plain read was sent, the error says `sent: true`.
+            (Repeat::Read, RetryLimit::Policy { .. }) => {
+                error.with_earlier_attempt(self.lost_attempt.take())
+            }
+            _ => self.final_error(error, repeat),
         })
     }
 
     /// Ends the attempts with `error`. Marks the error if an earlier write may have been applied.
-    pub(crate) fn give_up(&mut self, error: Error, repeat: Repeat) -> Error {
-        let was_lost = self.lost.take().is_some();
-        if was_lost && repeat != Repeat::Read { error.unsure() } else { error }
+    pub(crate) fn final_error(&mut self, error: Error, repeat: Repeat) -> Error {
+        let was_lost = self.lost_attempt.take().is_some();
+        if was_lost && repeat != Repeat::Read { error.mark_maybe_applied() } else { error }
     }
 
     /// Returns the delay before the next attempt, or `None` if there must be no further attempt.
@@ -132,8 +135,8 @@ impl Attempts {
                 if is_safe && binding.is_retryable(error) { Some(Duration::ZERO) } else { None }
             }
             RetryLimit::Policy { policy, started, now, deadline, rng } => {
-                let policy = policy.for_reads(is_idempotent);
-                let delay = policy.decide(self.failures, *started, *now, error, rng)?;
+                let policy = policy.idempotent_if(is_idempotent);
+                let delay = policy.next_delay(self.failure_count, *started, *now, error, rng)?;
                 let ends_before =
                     |deadline| now.checked_add(delay).is_some_and(|end| end < deadline);
                 let has_time = deadline.0.is_none_or(ends_before);
@@ -154,7 +157,8 @@ pub(crate) struct RetryPacer {
     since_last_request: ReplySummary,
 }
 
-/// The replies that have arrived since the last request was sent. Their last failure counts.
+/// A summary of the replies since the last request was sent. If several have failed, the last
+/// failure decides.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ReplySummary {
     #[default]
@@ -259,7 +263,7 @@ mod tests {
             (closed, UNBOUND, [false; 4]),
         ] {
             let is_retried = [Read, Idempotent, IfNotApplied, Never].map(|repeat| {
-                let next = Attempts::default().after(
+                let next = Attempts::default().on_failure(
                     error.clone(),
                     repeat,
                     binding,
@@ -285,7 +289,8 @@ mod tests {
             (expired(false), Read, PINNED, 999, None),
         ] {
             let limit = limit(&policy, ms(left_ms));
-            let delay = match Attempts::default().after(error.clone(), repeat, binding, limit) {
+            let delay = match Attempts::default().on_failure(error.clone(), repeat, binding, limit)
+            {
                 AfterFailure::Retry { delay } => Some(delay),
                 AfterFailure::Fail(_) => None,
             };
@@ -302,7 +307,8 @@ mod tests {
             (Read, lost(true), Applied::No),
         ] {
             let mut attempts = Attempts::default();
-            let mut fail = |error| attempts.after(error, repeat, UNBOUND, RetryLimit::Unlimited);
+            let mut fail =
+                |error| attempts.on_failure(error, repeat, UNBOUND, RetryLimit::Unlimited);
             assert!(matches!(fail(first.clone()), AfterFailure::Retry { .. }));
             let AfterFailure::Fail(last) = fail(refused(Code::NoNode)) else { panic!("retried") };
             assert_eq!(last.applied(), expected, "{repeat:?} after {first}");

@@ -307,7 +307,12 @@ impl Background {
             let scope = &background.scope;
             retry.pacer.note_reply(&reply);
             let next = reply.map_err(|error| {
-                retry.attempts.after(error, retry.repeat, scope.binding(), RetryLimit::Unlimited)
+                retry.attempts.on_failure(
+                    error,
+                    retry.repeat,
+                    scope.binding(),
+                    RetryLimit::Unlimited,
+                )
             });
             match next {
                 Ok(reply) => then(&background, Ok(reply)),

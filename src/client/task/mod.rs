@@ -6,7 +6,7 @@
 //! session, a reply, the end of a backoff. If that is not there yet, the turn returns
 //! [`Suspend::Wait`]. The task passes that on with `?`, and asks again in its next turn.
 //!
-//! A turn blocks only while the client may send no request at all, because too many are in flight.
+//! A turn blocks in only one case: while the client's in-flight limit is reached.
 //!
 //! | question | file |
 //! |---|---|
@@ -47,7 +47,7 @@ pub(crate) trait Task: Send + 'static {
 
 /// Why a task cannot go on in this turn.
 pub(crate) enum Suspend {
-    /// The task waits for something that will schedule it, at most until this time.
+    /// The task is waiting. It runs again when it is scheduled, or at this deadline at the latest.
     Wait(Deadline),
     Failed(Error),
 }
@@ -61,7 +61,7 @@ impl From<Error> for Suspend {
 /// The result of a step, once it is done.
 pub(crate) type Polled<T> = std::result::Result<T, Suspend>;
 
-/// Dropping it closes the task.
+/// The owner's handle to a task. Dropping it closes the task.
 pub(crate) struct TaskHandle {
     entry: Arc<TaskEntry>,
     shared: Arc<Shared>,
@@ -85,7 +85,7 @@ impl TaskHandle {
             path: path.clone(),
             progress: CallProgress::default(),
             backoff: None,
-            end: None,
+            failure: None,
         };
         let entry = TaskThread::add(&shared, Box::new(runner))
             .map_err(|source| Error::Start { source: Arc::new(source) })?;
@@ -114,7 +114,7 @@ impl Drop for TaskHandle {
     }
 }
 
-/// A task's entry is set when the task is closed.
+/// As a signal, a task's entry counts as set once the task is closed.
 impl Signal for TaskEntry {
     fn is_set(&self) -> bool {
         self.is_closed()
@@ -130,14 +130,14 @@ struct TaskRunner<T: Task> {
     client: Client,
     op: &'static str,
     path: Arc<str>,
-    /// All turns belong to one call, so its backoff grows from turn to turn.
+    /// Shared by all turns, so that the backoff keeps growing from turn to turn.
     progress: CallProgress,
     backoff: Option<RunningBackoff>,
-    /// `None` between turns, unless one has failed.
-    end: Option<TaskEnd>,
+    /// Set if a turn has failed or panicked. The drop passes it to [`Task::end`].
+    failure: Option<TaskFailure>,
 }
 
-enum TaskEnd {
+enum TaskFailure {
     Failed(Error),
     Panicked,
 }
@@ -145,14 +145,14 @@ enum TaskEnd {
 impl<T: Task> TaskBody for TaskRunner<T> {
     fn take_turn(&mut self, entry: &Arc<TaskEntry>) -> Option<Deadline> {
         // This value stays only if the turn panics.
-        self.end = Some(TaskEnd::Panicked);
+        self.failure = Some(TaskFailure::Panicked);
         let call =
             self.client.new_call(self.op, &self.path).until(Deadline::NEVER).retry_until_deadline();
         let call = call.resume(&self.progress);
         let mut turn = Turn::new(call.interrupted_by(&**entry), entry, &mut self.backoff);
         let next = self.task.run(&mut turn).map_err(|error| call.finish(error));
-        self.end = match &next {
-            Err(error) if !entry.is_closed() => Some(TaskEnd::Failed(error.clone())),
+        self.failure = match &next {
+            Err(error) if !entry.is_closed() => Some(TaskFailure::Failed(error.clone())),
             _ => None,
         };
         next.ok()
@@ -161,9 +161,9 @@ impl<T: Task> TaskBody for TaskRunner<T> {
 
 impl<T: Task> Drop for TaskRunner<T> {
     fn drop(&mut self) {
-        self.task.end(self.end.take().map(|end| match end {
-            TaskEnd::Failed(error) => error,
-            TaskEnd::Panicked => {
+        self.task.end(self.failure.take().map(|end| match end {
+            TaskFailure::Failed(error) => error,
+            TaskFailure::Panicked => {
                 Error::invalid(self.op, &self.path, "its background task panicked")
             }
         }));

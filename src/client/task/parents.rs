@@ -1,4 +1,4 @@
-//! Creates the missing nodes above a node in the turns of a task. A [`ParentWalk`] chooses the
+//! Creates a node's missing parents from a task, without blocking. A [`ParentWalk`] chooses the
 //! requests.
 
 use crate::client::Client;
@@ -19,8 +19,8 @@ pub(crate) struct ParentCreation {
 }
 
 impl ParentCreation {
-    /// `acl` is the ACL of the node at `path`.
-    pub(crate) fn above(session: &Client, path: &str, acl: &[Acl]) -> Self {
+    /// Prepares to create the parents of `path`. `acl` is the ACL of the node at `path` itself.
+    pub(crate) fn for_node(session: &Client, path: &str, acl: &[Acl]) -> Self {
         let parent = path::parent(path).unwrap_or("/");
         Self {
             walk: session.walk_parents(parent, PathModes { leaf: None, parents: None }),

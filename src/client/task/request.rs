@@ -1,12 +1,12 @@
-//! A request of a task, which the task keeps in its current step until the reply has arrived.
+//! A request sent by a task. The task stores it between turns until the reply has arrived.
 //!
-//! Each method sends the request unless it is in flight, and lets the task wait until there
-//! is a final reply. In between, it retries as [`Attempts`] decides.
+//! Each method sends the request if it is not in flight yet, and suspends the task until there is a
+//! final reply. After a failure, [`Attempts`] decides whether to retry.
 
 use crate::client::call::Call;
 use crate::client::call::read::{Existence, Read};
 use crate::client::op::{self, Operation};
-use crate::client::rules::reread::caught_up;
+use crate::client::rules::reread::tolerate_refused_sync;
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit};
 use crate::client::task::background::Background;
 use crate::client::task::{Polled, Turn};
@@ -15,9 +15,10 @@ use crate::client::{Client, Pending};
 use crate::error::Result;
 use crate::proto::stat::Stat;
 
-/// A request whose reply is a `T`. `Companion` is what is sent or set together with the request.
+/// A request whose reply is a `T`. `Companion` is the watch that it sets, or the `sync` that goes
+/// before it.
 ///
-/// Dropping it abandons the request, as the end of a call does.
+/// Dropping it abandons the request.
 pub(crate) struct TaskRequest<T, Companion = ()> {
     attempts: Attempts,
     in_flight: Option<SentRequest<T, Companion>>,
@@ -26,7 +27,7 @@ pub(crate) struct TaskRequest<T, Companion = ()> {
 struct SentRequest<T, Companion> {
     reply: Pending<T>,
     companion: Companion,
-    /// Counts the request if it is abandoned.
+    /// If the request is abandoned, this adds it to the client's count of abandoned requests.
     background: Background,
 }
 
@@ -60,10 +61,14 @@ impl<T: 'static> TaskRequest<T> {
 }
 
 impl TaskRequest<String> {
-    /// Sends a `sync`, like [`Call::catch_up`].
-    pub(crate) fn catch_up(&mut self, turn: &mut Turn<'_>, session: &Client) -> Polled<Result<()>> {
+    /// Sends a `sync`, like [`Call::sync_if_possible`].
+    pub(crate) fn sync_if_possible(
+        &mut self,
+        turn: &mut Turn<'_>,
+        session: &Client,
+    ) -> Polled<Result<()>> {
         let send = |call: &Call<'_>| Ok((call.submit_auxiliary(session, op::Sync::new("/"))?, ()));
-        self.poll(turn, session, Repeat::Read, send, |_, reply, ()| caught_up(reply))
+        self.poll(turn, session, Repeat::Read, send, |_, reply, ()| tolerate_refused_sync(reply))
     }
 }
 
@@ -78,16 +83,16 @@ impl<T: 'static> WatchRequest<T> {
         let send = |call: &Call<'_>| {
             let (watcher, events) = Watcher::handle();
             let (pending, armed) = call.submit_pending(session, &mut read(watcher))?;
-            Ok((pending, session.watch_handle(O::NAME, "", events, armed)?))
+            Ok((pending, session.make_watch_handle(O::NAME, "", events, armed)?))
         };
         let watched =
             self.poll(turn, session, Repeat::Read, send, |_, reply, watch| Ok((reply?, watch)))?;
-        Ok(watched.inspect(|(_, watch)| turn.follow(watch.events())))
+        Ok(watched.inspect(|(_, watch)| turn.wake_on_events(watch.events())))
     }
 }
 
 impl ExistsRequest {
-    /// Finds out whether a node exists, behind a `sync` and in the same round trip.
+    /// Finds out whether a node exists. Sends a `sync` first, in the same round trip.
     pub(crate) fn exists(
         &mut self,
         turn: &mut Turn<'_>,
@@ -142,7 +147,7 @@ impl<T, Companion> TaskRequest<T, Companion> {
                 }
             };
             let binding = session.scope().binding();
-            match self.attempts.after(error, repeat, binding, RetryLimit::Unlimited) {
+            match self.attempts.on_failure(error, repeat, binding, RetryLimit::Unlimited) {
                 AfterFailure::Retry { .. } => {}
                 AfterFailure::Fail(error) => return Ok(Err(error)),
             }

@@ -14,16 +14,17 @@ use crate::io::handoff::watch_events::WatchEvents;
 use crate::io::task_queue::TaskEntry;
 use crate::io::task_thread::SessionMark;
 
-/// What a task may do until it has to wait.
+/// One run of a task, until it has to wait. Gives the task its session, its replies and its
+/// backoff.
 pub(crate) struct Turn<'a> {
     /// Sends requests, and takes the replies that have arrived. A close of the task cancels it.
     pub(crate) call: Call<'a>,
     task: TaskRef,
     backoff: &'a mut Option<RunningBackoff>,
-    steps: usize,
+    step_count: usize,
 }
 
-/// The backoff after a temporary refusal, which a task waits out between its turns.
+/// A backoff in progress after a temporary refusal. The task is suspended until it ends.
 #[derive(Clone, Copy)]
 pub(super) struct RunningBackoff {
     until: Deadline,
@@ -37,14 +38,14 @@ impl<'a> Turn<'a> {
         entry: &Arc<TaskEntry>,
         backoff: &'a mut Option<RunningBackoff>,
     ) -> Self {
-        Self { call, task: entry.clone(), backoff, steps: 0 }
+        Self { call, task: entry.clone(), backoff, step_count: 0 }
     }
 
     /// Returns the current session.
     pub(crate) fn session(&self) -> Polled<Session> {
         let client = self.call.client();
         match client.session() {
-            Err(error) if client.scope.is_renewed_after(&error) => {
+            Err(error) if client.scope.survives_expiry(&error) => {
                 Err(Suspend::Wait(Deadline::NEVER))
             }
             session => Ok(session?),
@@ -56,10 +57,10 @@ impl<'a> Turn<'a> {
         if until.is_over() || self.call.has_ended() { Ok(()) } else { Err(Suspend::Wait(until)) }
     }
 
-    /// Counts one step of work. After [`MAX_STEPS`], the task yields to the other tasks.
+    /// Counts one step of work. After [`MAX_STEPS_PER_TURN`], the task yields to the other tasks.
     pub(crate) fn count_step(&mut self) -> Polled<()> {
-        self.steps += 1;
-        if self.steps <= MAX_STEPS {
+        self.step_count += 1;
+        if self.step_count <= MAX_STEPS_PER_TURN {
             return Ok(self.call.check()?);
         }
         // This code runs on the task thread, so that thread needs no wake-up.
@@ -68,7 +69,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Schedules the task for each event in this queue.
-    pub(crate) fn follow(&self, events: &WatchEvents) {
+    pub(crate) fn wake_on_events(&self, events: &WatchEvents) {
         events.waiters().add_task(self.task.clone());
     }
 
@@ -82,8 +83,8 @@ impl<'a> Turn<'a> {
         if pending.is_ready_for(&self.task) { Ok(()) } else { Err(Suspend::Wait(Deadline::NEVER)) }
     }
 
-    /// Whether to send a read again that has failed with `error`. The reads of a task belong to one
-    /// session.
+    /// Whether to retry a read that failed with `error`. False after an expiry, because a task's
+    /// reads belong to one session.
     pub(crate) fn is_retryable(&self, error: &Error) -> bool {
         Binding { is_pinned: true, is_pipeline: false }.is_retryable(error)
     }
@@ -103,5 +104,5 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// How many steps a task takes in one turn.
-const MAX_STEPS: usize = 16;
+/// The maximum number of steps that a task takes in one turn.
+const MAX_STEPS_PER_TURN: usize = 16;

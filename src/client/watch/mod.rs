@@ -43,9 +43,9 @@ impl Watcher {
         })
     }
 
-    /// Returns a callback, and an empty queue that ends with the watch. The queue shows other
-    /// threads that a one-shot watch has fired, even before the event thread has called the
-    /// callback.
+    /// Returns a watcher that calls `call`, and a queue that gets no events but ends when the watch
+    /// does. Other threads can see from the queue that a one-shot watch has fired, even before the
+    /// callback has run.
     pub(crate) fn tracked(call: impl FnMut(WatchedEvent) + Send + 'static) -> (Self, WatchEvents) {
         let (sender, watch_events) = watch_events();
         (Self::Tracked(Box::new(call), sender), watch_events)
@@ -110,7 +110,7 @@ impl Watch {
 
     /// Returns the watched path.
     pub fn path(&self) -> String {
-        self.chroot.up(self.path.to_string())
+        self.chroot.to_client_path(self.path.to_string())
     }
 
     /// Waits for the next event without a time limit. Returns `None` after the last event.
@@ -123,7 +123,7 @@ impl Watch {
     /// # Errors
     /// [`WatchWait::Empty`] if there is no event yet, [`WatchWait::Over`] if there will be no more.
     pub fn try_recv(&self) -> Result<WatchedEvent, WatchWait> {
-        match self.convert(self.events.try_take()) {
+        match self.to_watch_result(self.events.try_take()) {
             Err(WatchWait::Empty) if self.shared.is_forked() => Err(WatchWait::Over),
             received => received,
         }
@@ -148,14 +148,14 @@ impl Watch {
 
     fn wait(&self, deadline: Option<Instant>) -> Result<WatchedEvent, WatchWait> {
         match self.try_recv() {
-            Err(WatchWait::Empty) => self.convert(self.events.take(deadline)),
+            Err(WatchWait::Empty) => self.to_watch_result(self.events.take(deadline)),
             received => received,
         }
     }
 
     /// Returns an iterator over the events that have already arrived. It does not block.
     pub fn try_iter(&self) -> impl Iterator<Item = WatchedEvent> + '_ {
-        std::iter::from_fn(|| self.convert(self.events.try_take()).ok())
+        std::iter::from_fn(|| self.to_watch_result(self.events.try_take()).ok())
     }
 
     /// Returns the queue of the events.
@@ -163,8 +163,8 @@ impl Watch {
         &self.events
     }
 
-    /// Removes the watch as soon as more than `max_unread` of its events are unread. So a watch
-    /// that nobody reads takes no more memory, and no more of the server's time.
+    /// Removes the watch as soon as more than `max_unread` of its events are unread. This bounds
+    /// the memory and the server time that an unread watch can use.
     pub(crate) fn end_after_unread(&self, max_unread: usize) {
         let shared = Arc::downgrade(&self.shared);
         let path = self.path.clone();
@@ -173,13 +173,15 @@ impl Watch {
         self.events.limit(max_unread, Box::new(remove));
     }
 
-    /// Whether there is an event, or it is certain that there will be no more. The event stays in
-    /// the queue.
+    /// Whether an event is queued or the watch has ended. Does not take the event.
     pub(crate) fn has_news(&self) -> bool {
         self.events.has_news()
     }
 
-    fn convert(&self, taken: Result<WatchedEvent, TakeError>) -> Result<WatchedEvent, WatchWait> {
+    fn to_watch_result(
+        &self,
+        taken: Result<WatchedEvent, TakeError>,
+    ) -> Result<WatchedEvent, WatchWait> {
         match taken {
             Ok(event) => Ok(self.strip_chroot(event)),
             Err(TakeError::Empty) => Err(WatchWait::Empty),
@@ -188,7 +190,7 @@ impl Watch {
     }
 
     fn strip_chroot(&self, mut event: WatchedEvent) -> WatchedEvent {
-        event.path = self.chroot.up(event.path);
+        event.path = self.chroot.to_client_path(event.path);
         event
     }
 }

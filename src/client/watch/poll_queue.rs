@@ -4,13 +4,13 @@
 //! something to receive, however many items are queued:
 //!
 //! ```text
-//! send:      queue the item ─▶ signalled.swap(true)  ─ was false ─▶ write the byte
-//! try_recv:  queue is empty ─▶ read the byte ─▶ signalled.swap(false) ─▶ look once more
+//! send:      queue the item ─▶ is_set.swap(true)  ─ was false ─▶ write the byte
+//! try_recv:  queue is empty ─▶ read the byte ─▶ is_set.swap(false) ─▶ look once more
 //! ```
 //!
-//! Both swap the same value. If the sender's swap comes first and finds the old signal, the
-//! receiver's swap reads it, and its second look finds the item. If the receiver's swap comes
-//! first, the sender writes a new byte.
+//! Both sides swap the same flag, so no item is missed. If the sender swaps first and finds the
+//! flag still set, it writes no byte, but the receiver's second look finds the item. If the
+//! receiver swaps first, the sender writes a new byte.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -51,13 +51,16 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 /// The system's error if it has no more file descriptors.
 #[doc(alias = "zookeeper_interest")]
 pub fn poll_queue<T>() -> io::Result<(PollSender<T>, PollReceiver<T>)> {
-    let (write, read) = UnixStream::pair()?;
-    write.set_nonblocking(true)?;
-    read.set_nonblocking(true)?;
+    let (write_end, read_end) = UnixStream::pair()?;
+    write_end.set_nonblocking(true)?;
+    read_end.set_nonblocking(true)?;
     let (sender, receiver) = unbounded();
-    let signal = Arc::new(ReadySignal { is_set: AtomicBool::new(false), write });
+    let signal = Arc::new(ReadySignal { is_set: AtomicBool::new(false), write_end });
     let own = signal.clone();
-    Ok((PollSender { items: sender, signal }, PollReceiver { items: receiver, signal: own, read }))
+    Ok((
+        PollSender { items: sender, signal },
+        PollReceiver { items: receiver, signal: own, read_end },
+    ))
 }
 
 /// The sending end of a [`poll_queue`]. Can be cloned and shared between threads.
@@ -71,19 +74,19 @@ pub struct PollSender<T> {
 pub struct PollReceiver<T> {
     items: Receiver<T>,
     signal: Arc<ReadySignal>,
-    read: UnixStream,
+    read_end: UnixStream,
 }
 
 struct ReadySignal {
     is_set: AtomicBool,
-    write: UnixStream,
+    write_end: UnixStream,
 }
 
 impl ReadySignal {
     fn set(&self) {
         if !self.is_set.swap(true, Ordering::SeqCst) {
             // The socket never holds more than two bytes, so this neither blocks nor fails.
-            let _ = (&self.write).write(&[1]);
+            let _ = (&self.write_end).write(&[1]);
         }
     }
 }
@@ -107,8 +110,9 @@ impl<T> PollReceiver<T> {
         if let Ok(item) = self.items.try_recv() {
             return Some(item);
         }
-        // There are two bytes if an item came between the last read and the swap below.
-        let _ = (&self.read).read(&mut [0; 2]);
+        // Read up to two bytes: an item that arrived during the previous call may have left a
+        // second byte.
+        let _ = (&self.read_end).read(&mut [0; 2]);
         self.signal.is_set.swap(false, Ordering::SeqCst);
         let item = self.items.try_recv().ok()?;
         // More items may follow this item.
@@ -125,13 +129,13 @@ impl<T> Clone for PollSender<T> {
 
 impl<T> AsFd for PollReceiver<T> {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.read.as_fd()
+        self.read_end.as_fd()
     }
 }
 
 impl<T> AsRawFd for PollReceiver<T> {
     fn as_raw_fd(&self) -> RawFd {
-        self.read.as_raw_fd()
+        self.read_end.as_raw_fd()
     }
 }
 
@@ -192,7 +196,7 @@ mod tests {
         let (sender, receiver) = poll_queue().unwrap();
         sender.send(7);
         // An item that comes while the receiver finds the queue empty is signalled a second time.
-        (&receiver.signal.write).write_all(&[1]).unwrap();
+        (&receiver.signal.write_end).write_all(&[1]).unwrap();
         assert_eq!((receiver.try_recv(), receiver.try_recv()), (Some(7), None));
         assert!(!is_readable(&receiver, Duration::ZERO));
     }

@@ -83,8 +83,8 @@ impl fmt::Debug for StateEvents {
     }
 }
 
-/// The handle of a state listener. Dropping it removes the listener. A call that has begun
-/// continues.
+/// The handle of a state listener. Dropping it removes the listener. If the listener is running at
+/// that moment, it finishes.
 #[must_use = "dropping it removes the listener"]
 pub struct StateListener {
     id: ListenerId,
@@ -94,7 +94,8 @@ pub struct StateListener {
 
 impl Drop for StateListener {
     fn drop(&mut self) {
-        // States that are already queued would reach the listener before `Unlisten` does.
+        // `Unlisten` waits behind the states that are already queued. The flag keeps those states
+        // from reaching the listener.
         self.is_removed.store(true, Ordering::Release);
         // In a forked child, another thread may have held the queue's lock during the fork.
         if !self.shared.is_forked() {
@@ -180,7 +181,7 @@ impl Client {
         let deadline = Instant::now().checked_add(timeout);
         let states = self.with_timeout(timeout).subscribe().map_err(|error| match error {
             Error::Timeout { .. } => self.connect_error(),
-            error => error.moved_to(At::new(OP, "")),
+            error => error.with_at(At::new(OP, "")),
         })?;
         // The current state covers the time before the subscription. Later states are in the queue.
         let mut state = self.state();

@@ -1,8 +1,8 @@
-//! Compares the frame buffer with a simple split of the whole stream, however the stream is divided
-//! into reads.
+//! Checks that the frame buffer finds the same frames as a simple reference splitter, however the
+//! stream is divided into reads.
 
 use super::BASE_ALLOCATION;
-use super::script::Script;
+use super::script::FuzzInput;
 use crate::proto::frame::{FrameBuffer, FrameError, Piece, begin_frame, end_frame};
 
 /// Feeds a stream in arbitrary pieces, and compares the resulting frames.
@@ -10,10 +10,10 @@ use crate::proto::frame::{FrameBuffer, FrameError, Piece, begin_frame, end_frame
 /// The first byte selects the limit for frames. The next seven are the sizes of the reads, repeated
 /// as needed. The rest describes the stream; see `stream`.
 pub fn frames(data: &[u8], allow: &dyn Fn(usize)) {
-    let mut script = Script(data);
+    let mut script = FuzzInput(data);
     let max_frame = script.pick(&FRAME_LIMITS);
     let read_sizes = script.bytes(7);
-    let stream = stream(&mut script);
+    let stream = build_stream(&mut script);
     // Many tiny reads of a large stream test nothing new.
     let min_read = stream.len() / 2048 + 1;
     let mut reference = ReferenceSplitter { rest: &stream, max_frame, is_truncated: false };
@@ -40,11 +40,11 @@ pub fn frames(data: &[u8], allow: &dyn Fn(usize)) {
         buffer.filled(n);
         rest = later;
         // Complete frames must remain in the buffer until they are taken.
-        if read_size % 3 != 2 && drain(&mut buffer, &mut reference).is_err() {
+        if read_size % 3 != 2 && compare_frames(&mut buffer, &mut reference).is_err() {
             return;
         }
     }
-    if drain(&mut buffer, &mut reference).is_err() {
+    if compare_frames(&mut buffer, &mut reference).is_err() {
         return;
     }
     let leftover = reference.next();
@@ -54,7 +54,7 @@ pub fn frames(data: &[u8], allow: &dyn Fn(usize)) {
 }
 
 /// Compares all complete frames. An error ends the stream, and is permanent.
-fn drain(
+fn compare_frames(
     buffer: &mut FrameBuffer,
     reference: &mut ReferenceSplitter<'_>,
 ) -> Result<(), FrameError> {
@@ -71,9 +71,9 @@ fn drain(
     }
 }
 
-/// Creates the bytes of a peer: complete frames, frames with an invented length, and bytes from the
-/// script.
-fn stream(script: &mut Script<'_>) -> Vec<u8> {
+/// Builds the stream that a peer sends: small frames, large frames of filler bytes, and raw input
+/// bytes without a valid length field.
+fn build_stream(script: &mut FuzzInput<'_>) -> Vec<u8> {
     let mut out = Vec::new();
     while !script.is_over() && out.len() < MAX_STREAM_BYTES {
         let tag = script.byte();

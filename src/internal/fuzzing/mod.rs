@@ -1,8 +1,8 @@
 //! The functions that the fuzz targets in `tests/fuzz` call. They are not part of the API.
 //!
 //! Each one derives the actions of a hostile peer from its input, performs them, and panics if this
-//! crate reacts incorrectly. The expected results come from models: the frame buffer is compared
-//! with a split of the whole stream, and the session machine with a record of the outcomes that it
+//! crate reacts incorrectly. The expected results come from models. The frame buffer is compared
+//! with a reference splitter. The session machine is compared with a list of the outcomes that it
 //! must deliver. So the same functions serve cargo-fuzz and a short run in the ordinary tests.
 //!
 //! `allow` is called before received bytes are processed, with the number of bytes that may be

@@ -1,7 +1,7 @@
 //! Tests every decoder of messages from the server.
 
 use super::BASE_ALLOCATION;
-use super::script::Script;
+use super::script::FuzzInput;
 use crate::client::chroot::Chroot;
 use crate::client::identities::Identities;
 use crate::client::op::sealed::Answer;
@@ -23,7 +23,7 @@ use crate::proto::multi;
 /// The first byte selects the decoder, the second byte is the error code in the header (128 means
 /// none), and the rest is the body.
 pub fn replies(data: &[u8], allow: &dyn Fn(usize)) {
-    let mut script = Script(data);
+    let mut script = FuzzInput(data);
     let read = script.pick(DECODERS);
     let code = i32::from(script.byte()) - 128;
     // An empty name takes 4 bytes in the message and 24 in memory, in a vector that doubles its
@@ -40,12 +40,12 @@ struct ServerMessage<'a> {
 }
 
 impl ServerMessage<'_> {
-    /// Decodes the body as the reply to `op`, and prints any error.
+    /// Decodes the body as the reply to `op`. If that fails, checks that the error has a message.
     fn decode_as<O: Operation>(self, mut op: O) {
         let chroot = Chroot::new("/app");
         let name = O::NAME;
         let path = op.path().to_owned();
-        let Ok((request, memo)) = op.encode(&chroot, &mut Buffer::default()) else {
+        let Ok((request, decode_state)) = op.encode(&chroot, &mut Buffer::default()) else {
             return;
         };
         let code = Code::from_raw(self.code);
@@ -56,8 +56,9 @@ impl ServerMessage<'_> {
             body: Body::borrowed(self.body),
             chroot: &chroot,
         };
-        if let Err(unread) = O::decode(answer, memo) {
-            let error = unread.into_error(At::new(name, path), &chroot, &Identities::default());
+        if let Err(reply_error) = O::decode(answer, decode_state) {
+            let error =
+                reply_error.into_error(At::new(name, path), &chroot, &Identities::default());
             assert!(!error.to_string().is_empty());
         }
     }
@@ -91,14 +92,14 @@ const DECODERS: &[fn(ServerMessage<'_>)] = &[
         let transaction = Transaction::new().op(op::Create::new("/a"));
         message.decode_as(transaction.op(op::SetData::new("/a", "x")));
     },
-    connect_response,
-    notification,
-    header,
-    set_watches,
-    |message| drop(multi::results(message.body)),
+    check_connect_response,
+    check_notification,
+    check_reply_header,
+    check_set_watches,
+    |message| drop(multi::decode_results(message.body)),
 ];
 
-fn connect_response(message: ServerMessage<'_>) {
+fn check_connect_response(message: ServerMessage<'_>) {
     if let Ok(response) = ConnectResponse::decode(message.body) {
         let mut out = Vec::new();
         response.encode(&mut out);
@@ -106,7 +107,7 @@ fn connect_response(message: ServerMessage<'_>) {
     }
 }
 
-fn notification(message: ServerMessage<'_>) {
+fn check_notification(message: ServerMessage<'_>) {
     if let Ok(event) = WatcherEvent::decode(message.body) {
         let mut out = Vec::new();
         event.encode(&mut Writer::new(&mut out));
@@ -114,7 +115,7 @@ fn notification(message: ServerMessage<'_>) {
     }
 }
 
-fn header(message: ServerMessage<'_>) {
+fn check_reply_header(message: ServerMessage<'_>) {
     let mut reader = Reader::new(message.body);
     if let Ok(header) = ReplyHeader::decode(&mut reader) {
         let mut out = Vec::new();
@@ -124,8 +125,9 @@ fn header(message: ServerMessage<'_>) {
     }
 }
 
-/// Puts paths, one per line, into the lists, then decodes the request again.
-fn set_watches(message: ServerMessage<'_>) {
+/// Encodes a `SetWatches` request with one path per input line, and checks that it decodes to the
+/// same paths.
+fn check_set_watches(message: ServerMessage<'_>) {
     let sent = if message.code & 1 == 1 { 5 } else { 3 };
     let text = String::from_utf8_lossy(message.body);
     let mut lists: [Vec<&str>; 5] = Default::default();

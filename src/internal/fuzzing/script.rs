@@ -1,10 +1,10 @@
 //! A fuzz input, interpreted as a sequence of decisions. After its end, every decision is 0.
 
-/// Takes decisions from the start of an input.
+/// A cursor over the fuzzer's bytes.
 #[derive(Debug)]
-pub(super) struct Script<'a>(pub(super) &'a [u8]);
+pub(super) struct FuzzInput<'a>(pub(super) &'a [u8]);
 
-impl<'a> Script<'a> {
+impl<'a> FuzzInput<'a> {
     pub(super) fn is_over(&self) -> bool {
         self.0.is_empty()
     }

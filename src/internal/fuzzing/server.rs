@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use super::BASE_ALLOCATION;
-use super::script::Script;
+use super::script::FuzzInput;
 use crate::path;
 use crate::server::{ConnectionId, Effect, Ensemble, Release, Settings};
 
@@ -24,7 +24,7 @@ const MAX_BYTES_PER_INPUT_BYTE: usize = 1024;
 /// requests close no other connection. At the end the tree is consistent, and the journal restores
 /// it.
 pub fn server(data: &[u8], allow: &dyn Fn(usize)) {
-    let mut script = Script(data);
+    let mut script = FuzzInput(data);
     let release = script.pick(&[Release::V3_9, Release::V3_8_0, Release::V3_4]);
     let members = script.pick(&[1, 3]);
     let settings = Settings { release, members, journal: true, ..Settings::default() };

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use self::model::{Model, RequestToken};
 use self::server::HostileServer;
 use super::BASE_ALLOCATION;
-use super::script::Script;
+use super::script::FuzzInput;
 use crate::proto::code::Code;
 use crate::proto::frame::{self, FrameBuffer, Piece};
 use crate::proto::jute::Writer;
@@ -31,7 +31,7 @@ use crate::session::{Arming, Change, Disconnect, Handover, Machine, Options, Req
 /// one cause are in order, and that memory use depends only on the received bytes. At the end, each
 /// request must have had exactly one outcome, and each watch must have ended exactly once.
 pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
-    let mut script = Script(data);
+    let mut script = FuzzInput(data);
     let options = script.byte();
     let first_xid = if options & 1 == 0 { 1 } else { i32::MAX - 2 };
     let max_reply = if options & 2 == 0 { 1 << 20 } else { 100 };
@@ -55,7 +55,7 @@ pub fn session(data: &[u8], allow: &dyn Fn(usize)) {
         max_reply,
         connection: None,
         model: Model::default(),
-        auths: 0,
+        auth_count: 0,
         has_ended: false,
         allow,
     };
@@ -75,7 +75,7 @@ struct SessionHarness<'a> {
     max_reply: usize,
     connection: Option<ScriptedConnection>,
     model: Model,
-    auths: usize,
+    auth_count: usize,
     /// Whether the IO thread has ended: the machine is in a terminal state.
     has_ended: bool,
     allow: &'a dyn Fn(usize),
@@ -88,12 +88,12 @@ struct ScriptedConnection {
 }
 
 impl SessionHarness<'_> {
-    fn step(&mut self, script: &mut Script<'_>, first_xid: i32) {
+    fn step(&mut self, script: &mut FuzzInput<'_>, first_xid: i32) {
         match script.byte() % 20 {
             0 => self.connect(first_xid),
             1 => self.disconnect(),
             2 => self.tick(u64::from(script.byte()) * 40),
-            3 | 4 => self.request(script),
+            3 | 4 => self.send_request(script),
             5 => self.add_auth(script),
             6 => self.unwatch(script),
             7 => {
@@ -111,7 +111,7 @@ impl SessionHarness<'_> {
                 let len = script.byte();
                 if let Some(ScriptedConnection { server, .. }) = &mut self.connection {
                     server.is_valid = false;
-                    self.model.forged = true;
+                    self.model.has_forged_reply = true;
                 }
                 self.receive(&[script.bytes(usize::from(len))]);
             }
@@ -119,14 +119,14 @@ impl SessionHarness<'_> {
                 // The IO thread closes the connection before it gives up the session.
                 self.disconnect();
                 self.machine.give_up_session(&mut self.model.effects);
-                self.expired();
+                self.renew_after_expiry();
             }
             13 => match script.byte() % 8 {
                 0 => {
                     self.machine.terminate(SessionState::Closed, &mut self.model.effects);
                     self.has_ended = true;
                 }
-                1..5 => self.batch(script),
+                1..5 => self.send_batch(script),
                 _ => {}
             },
             n => {
@@ -136,17 +136,17 @@ impl SessionHarness<'_> {
                     15 | 16 => server.answer(script, self.max_reply),
                     17 => server.notification(script),
                     18 => server.ping_or_auth_reply(script),
-                    _ => server.too_large(script, self.max_reply),
+                    _ => server.oversized_frame(script, self.max_reply),
                 };
                 for (member, what, in_order) in server.responses.drain(..) {
                     self.model.record(member, what, in_order);
                 }
-                self.model.forged |= server.forged;
+                self.model.has_forged_reply |= server.has_forged_reply;
                 let cut = usize::from(script.byte()).min(bytes.len());
                 let (now, later) = bytes.split_at(cut);
                 self.receive(&[now, later]);
                 if self.connection.as_ref().is_some_and(|c| c.server.is_valid) {
-                    self.model.all_arrived();
+                    self.model.mark_all_arrived();
                 }
             }
         }
@@ -161,7 +161,7 @@ impl SessionHarness<'_> {
         let frames = FrameBuffer::new(self.max_reply);
         self.connection =
             Some(ScriptedConnection { frames, server: HostileServer::new(first_xid) });
-        self.model.new_server();
+        self.model.reset_for_new_server();
     }
 
     fn disconnect(&mut self) {
@@ -180,7 +180,7 @@ impl SessionHarness<'_> {
         assert!(!due, "a deadline that the tick did not move: the driver would spin");
     }
 
-    fn request(&mut self, script: &mut Script<'_>) {
+    fn send_request(&mut self, script: &mut FuzzInput<'_>) {
         let (op, kind, watcher_type) = script.pick(&REQUESTS);
         let path = script.pick(&PATHS);
         if !self.machine.is_serving() {
@@ -188,7 +188,7 @@ impl SessionHarness<'_> {
         }
         let watch = kind.is_some();
         let mut frame = Vec::new();
-        frame::request(&mut frame, op, |out| {
+        frame::append_request(&mut frame, op, |out| {
             let mut w = Writer::new(out);
             match op {
                 OpCode::AddWatch => AddWatchRequest { path, mode: 0 }.encode(&mut w),
@@ -213,7 +213,7 @@ impl SessionHarness<'_> {
         self.machine.send(Request { frame: frame.into(), count: 1, op, change, token }, self.now);
     }
 
-    fn batch(&mut self, script: &mut Script<'_>) {
+    fn send_batch(&mut self, script: &mut FuzzInput<'_>) {
         let count = script.pick(&[2, 3, 5, 40]);
         if !self.machine.is_serving() {
             return;
@@ -222,7 +222,7 @@ impl SessionHarness<'_> {
         let mut frame = Vec::new();
         let op = OpCode::GetData;
         for member in members {
-            frame::request(&mut frame, op, |out| {
+            frame::append_request(&mut frame, op, |out| {
                 WatchedRead { path: &member.path(), watch: false }.encode(&mut Writer::new(out));
             });
         }
@@ -232,16 +232,16 @@ impl SessionHarness<'_> {
 
     /// Adds credentials, at most eight times, because all of them are sent again on each
     /// connection.
-    fn add_auth(&mut self, script: &mut Script<'_>) {
+    fn add_auth(&mut self, script: &mut FuzzInput<'_>) {
         let credential = script.bytes(2).to_vec();
-        if self.auths < 8 {
-            self.auths += 1;
+        if self.auth_count < 8 {
+            self.auth_count += 1;
             let token = if script.byte() % 2 == 0 { Some(self.model.new_auth()) } else { None };
             self.machine.add_auth("digest".into(), credential.into(), token);
         }
     }
 
-    fn unwatch(&mut self, script: &mut Script<'_>) {
+    fn unwatch(&mut self, script: &mut FuzzInput<'_>) {
         let path = script.pick(&PATHS);
         let id = WatchId(u64::from(script.byte()));
         self.machine.unwatch(path, id, self.now, &mut self.model.effects);
@@ -282,7 +282,7 @@ impl SessionHarness<'_> {
     }
 
     fn handle_frames(&mut self) -> Result<(), Disconnect> {
-        let held = 512 * (1 + self.model.len() + self.auths) + 2 * self.machine.output().len();
+        let held = 512 * (1 + self.model.len() + self.auth_count) + 2 * self.machine.output().len();
         let Some(ScriptedConnection { frames, .. }) = &mut self.connection else { return Ok(()) };
         loop {
             frames.set_max_frame(self.machine.largest_reply());
@@ -290,7 +290,8 @@ impl SessionHarness<'_> {
             let Some(piece) = piece else { return Ok(()) };
             let (Piece::Frame(bytes) | Piece::Oversize { head: bytes, .. }) = piece;
             let zxid = self.machine.last_zxid();
-            // The reply to the `sync` of a renewed session is not for a caller.
+            // A renewed session begins with a `sync` of its own. Its reply moves the zxid, although
+            // no caller gets it.
             let catches_up = self.machine.epoch() > 1 && !self.machine.is_serving();
 
             (self.allow)(BASE_ALLOCATION / 4 + 16 * bytes.len() + held);
@@ -320,7 +321,7 @@ impl SessionHarness<'_> {
             }
             Disconnect::Expired => {
                 self.disconnect();
-                self.expired();
+                self.renew_after_expiry();
             }
             Disconnect::AuthFailed => {
                 assert_eq!(self.machine.state(), SessionState::AuthFailed);
@@ -333,7 +334,7 @@ impl SessionHarness<'_> {
         }
     }
 
-    fn expired(&mut self) {
+    fn renew_after_expiry(&mut self) {
         self.apply_effects();
         if self.machine.state() == SessionState::Expired {
             assert_eq!(self.machine.watch_count(), 0, "a watch outlived its session");
@@ -344,7 +345,7 @@ impl SessionHarness<'_> {
 
     fn apply_effects(&mut self) {
         self.model.apply_effects();
-        assert_eq!(self.machine.watch_count(), self.model.armed());
+        assert_eq!(self.machine.watch_count(), self.model.confirmed_watch_count());
         assert_eq!(self.machine.state(), self.model.state());
         if let Some(until) = self.machine.lease_until() {
             assert!(until <= self.now + self.machine.timeout(), "a lease from the future");
@@ -352,7 +353,8 @@ impl SessionHarness<'_> {
     }
 }
 
-/// The operation, the watch that it sets, and the `WatcherType` that it removes.
+/// The requests to choose from: the opcode, the kind of watch to set, and the type of watches to
+/// remove.
 const REQUESTS: [(OpCode, Option<WatchKind>, Option<WatcherType>); 13] = [
     (OpCode::GetData, None, None),
     (OpCode::GetData, Some(WatchKind::Data), None),

@@ -169,7 +169,7 @@ impl IoThread {
                     self.machine.on_piece(piece, now, &mut self.effects)?;
                     if awaits_handshake {
                         // The handshake's reply contained the session's password.
-                        connection.frames.forget_returned();
+                        connection.frames.zeroize_returned_frames();
                     }
                     if self.effects.len() >= DELIVERY_BATCH {
                         self.store_deliveries(now);

@@ -171,7 +171,9 @@ impl Fixture {
 
     fn submit_of(&self, token: Completion, len: usize, change: Option<Change<Sink>>) -> Submit {
         let mut frame = Buffer::default();
-        frame::request(&mut frame, OpCode::GetData, |out| out.extend_from_slice(&vec![0; len]));
+        frame::append_request(&mut frame, OpCode::GetData, |out| {
+            out.extend_from_slice(&vec![0; len])
+        });
         assert!(self.shared.in_flight_limit.try_acquire(1, frame.len()), "there is a permit");
         let op = OpCode::GetData;
         let change = change.map(Box::new);

@@ -402,7 +402,7 @@ fn returned_secret_is_overwritten_and_the_next_frame_is_not() {
     let mut buffer = FrameBuffer::new(100);
     read(&mut buffer, &mut &stream(&[b"secret".into(), b"next".into()])[..], usize::MAX);
     assert_eq!(buffer.next(), Ok(Some(Piece::Frame(b"secret"))));
-    buffer.forget_returned();
+    buffer.zeroize_returned_frames();
     assert!(!buffer.buf.windows(6).any(|bytes| bytes == b"secret"));
     assert_eq!(buffer.next(), Ok(Some(Piece::Frame(b"next"))));
 }

@@ -80,7 +80,7 @@ fn vector_of_one_more_than_fits_is_refused_before_its_elements_are_read() {
 #[test]
 fn error_points_past_all_that_was_read() {
     let mut r = Reader::new(&[0; 9]);
-    assert_eq!(r.fixed::<4>(), Some(&[0; 4]));
+    assert_eq!(r.take_array::<4>(), Some(&[0; 4]));
     assert_eq!(r.i32(), Ok(0));
     assert_eq!(r.i64(), Err(DecodeError { what: "incomplete long", at: 8 }));
 }

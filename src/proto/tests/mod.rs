@@ -18,7 +18,7 @@ use super::code::Code;
 use super::connect::{ConnectRequest, ConnectResponse};
 use super::event::{EventKind, SetWatches, WatcherEvent};
 use super::frame::{FrameBuffer, Piece, begin_frame, end_frame};
-use super::header::{ReplyHeader, XID_AUTH, XID_NOTIFICATION, XID_PING, request_header};
+use super::header::{ReplyHeader, XID_AUTH, XID_NOTIFICATION, XID_PING, append_request_header};
 use super::jute::{Reader, Writer};
 use super::multi::{self, MultiResult, MultiWriter};
 use super::opcode::OpCode;
@@ -77,7 +77,7 @@ impl Exchange {
     /// Fails unless this crate encodes the request exactly as it was sent to the server.
     fn asked(&self, xid: i32, op: OpCode, encode: impl FnOnce(&mut Writer<'_>)) -> &Self {
         let mut out = Vec::new();
-        request_header(&mut out, xid, op);
+        append_request_header(&mut out, xid, op);
         encode(&mut Writer::new(&mut out));
         assert_eq!(out, unhex(self.request));
         self
@@ -160,7 +160,7 @@ fn create_answers_with_the_path() {
     let open = [Acl::open()];
     let request = create("/a", b"hi", 0, &open);
     let body = CREATE.asked(1, OpCode::Create, |w| request.encode(w)).body();
-    assert_eq!(reply::path(&body).unwrap(), "/a");
+    assert_eq!(reply::decode_path(&body).unwrap(), "/a");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn create2_answers_with_the_path_and_the_stat() {
     let open = [Acl::open()];
     let request = create("/a/s-", b"", 3, &open);
     let body = CREATE2.asked(4, OpCode::Create2, |w| request.encode(w)).body();
-    let (path, stat) = reply::path_and_stat(&body).unwrap();
+    let (path, stat) = reply::decode_path_and_stat(&body).unwrap();
     assert_eq!(path, "/a/s-0000000001");
     assert_eq!((stat.czxid, stat.mzxid, stat.pzxid), (7, 7, 7));
     assert_eq!(stat.ephemeral_owner, SESSION);
@@ -183,10 +183,10 @@ fn containers_and_nodes_with_a_time_to_live_look_like_any_other() {
     CREATE_CONTAINER.asked(6, OpCode::CreateContainer, |w| container.encode(w));
     CREATE_TTL.asked(7, OpCode::CreateTtl, |w| ttl.encode(w));
     let stats = [
-        reply::path_and_stat(&CREATE_CONTAINER.body()).unwrap().1,
-        reply::path_and_stat(&CREATE_TTL.body()).unwrap().1,
-        reply::stat(&EXISTS_CONTAINER.body()).unwrap(),
-        reply::stat(&EXISTS_TTL.body()).unwrap(),
+        reply::decode_path_and_stat(&CREATE_CONTAINER.body()).unwrap().1,
+        reply::decode_path_and_stat(&CREATE_TTL.body()).unwrap().1,
+        reply::decode_stat(&EXISTS_CONTAINER.body()).unwrap(),
+        reply::decode_stat(&EXISTS_TTL.body()).unwrap(),
     ];
     for stat in stats {
         assert_eq!(stat.ephemeral_owner, 0);
@@ -198,7 +198,7 @@ fn containers_and_nodes_with_a_time_to_live_look_like_any_other() {
 fn exists_answers_with_the_stat() {
     let request = WatchedRead { path: "/a", watch: false };
     let body = EXISTS.asked(9, OpCode::Exists, |w| request.encode(w)).body();
-    let stat = reply::stat(&body).unwrap();
+    let stat = reply::decode_stat(&body).unwrap();
     assert_eq!((stat.czxid, stat.mzxid, stat.pzxid), (4, 4, 7));
     assert_eq!((stat.version, stat.cversion, stat.aversion), (0, 2, 0));
     assert_eq!((stat.data_length, stat.num_children), (2, 2));
@@ -210,9 +210,9 @@ fn exists_answers_with_the_stat() {
 fn get_data_distinguishes_null_from_empty_data() {
     let request = WatchedRead { path: "/a", watch: true };
     let body = GET_DATA.asked(11, OpCode::GetData, |w| request.encode(w)).body();
-    let data = reply::data(&body).unwrap().0.unwrap();
+    let data = reply::decode_data(&body).unwrap().0.unwrap();
     assert_eq!(data, b"hi");
-    assert_eq!(reply::data(&GET_DATA_NULL.body()).unwrap().0, None);
+    assert_eq!(reply::decode_data(&GET_DATA_NULL.body()).unwrap().0, None);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn event_comes_before_the_reply_of_the_write_that_made_it() {
     let request = SetDataRequest { path: "/a", data: Some(b"ho"), version: 0 };
     SET_DATA.asked(13, OpCode::SetData, |w| request.encode(w));
     assert_eq!(SET_DATA.events(), [(EventKind::DataChanged, "/a".to_owned())]);
-    assert_eq!(reply::stat(&SET_DATA.body()).unwrap().version, 1);
+    assert_eq!(reply::decode_stat(&SET_DATA.body()).unwrap().version, 1);
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn acl_comes_back_with_what_the_server_made_of_it() {
     CREATE_ODD_ACL.asked(15, OpCode::Create2, |w| request.encode(w));
 
     let body = GET_ACL.asked(16, OpCode::GetAcl, |w| PathRequest { path: "/u" }.encode(w)).body();
-    let (acl, stat) = reply::acl(&body).unwrap();
+    let (acl, stat) = reply::decode_acl(&body).unwrap();
     // The server encoded the emoji in six bytes, and replaced the `auth` identity.
     let [digest, _auth, open] = asked;
     assert_eq!(acl, [digest, Acl::digest("u", "p", Permissions::ALL), open]);
@@ -243,7 +243,7 @@ fn set_acl_counts_the_version_of_the_acl() {
     let acl = [Acl::read_open(), Acl::ip("127.0.0.1", Permissions::ALL)];
     let request = SetAclRequest { path: "/u", acl: &acl, version: 0 };
     let body = SET_ACL.asked(17, OpCode::SetAcl, |w| request.encode(w)).body();
-    assert_eq!(reply::stat(&body).unwrap().aversion, 1);
+    assert_eq!(reply::decode_stat(&body).unwrap().aversion, 1);
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn children_come_in_no_order() {
     request.watch = true;
     GET_CHILDREN2.asked(20, OpCode::GetChildren2, |w| request.encode(w));
     let names = ["s-0000000001", "e"];
-    assert_eq!(reply::children(&GET_CHILDREN.body()).unwrap(), names);
+    assert_eq!(reply::decode_children(&GET_CHILDREN.body()).unwrap(), names);
     let (children, stat) = ChildNames::decode(GET_CHILDREN2.body(), Stat::decode).unwrap();
     assert_eq!(children, names);
     assert_eq!((stat.version, stat.num_children), (1, 2));
@@ -262,7 +262,7 @@ fn children_come_in_no_order() {
 #[test]
 fn sync_answers_with_the_path_and_delete_with_nothing() {
     let body = SYNC.asked(21, OpCode::Sync, |w| PathRequest { path: "/a" }.encode(w)).body();
-    assert_eq!(reply::path(&body).unwrap(), "/a");
+    assert_eq!(reply::decode_path(&body).unwrap(), "/a");
     let request = DeleteRequest { path: "/u", version: -1 };
     let body = DELETE.asked(24, OpCode::Delete, |w| request.encode(w)).body();
     assert_eq!(body, [0_u8; 0]);
@@ -270,10 +270,10 @@ fn sync_answers_with_the_path_and_delete_with_nothing() {
 
 #[test]
 fn next_sequence_number_is_half_of_cversion_and_children() {
-    let stat = reply::stat(&EXISTS_AFTER_DELETES.body()).unwrap();
+    let stat = reply::decode_stat(&EXISTS_AFTER_DELETES.body()).unwrap();
     // Five children were created, three were deleted.
     assert_eq!((stat.cversion, stat.num_children), (8, 2));
-    let next = reply::path(&CREATE_AFTER_DELETES.body()).unwrap();
+    let next = reply::decode_path(&CREATE_AFTER_DELETES.body()).unwrap();
     assert_eq!(next, format!("/q/s-{:010}", (stat.cversion + stat.num_children) / 2));
 }
 
@@ -281,14 +281,14 @@ fn next_sequence_number_is_half_of_cversion_and_children() {
 fn counts_ephemerals_and_identities_are_read() {
     let root = PathRequest { path: "/" };
     GET_ALL_CHILDREN_NUMBER.asked(28, OpCode::GetAllChildrenNumber, |w| root.encode(w));
-    assert_eq!(reply::count(&GET_ALL_CHILDREN_NUMBER.body()), Ok(9));
+    assert_eq!(reply::decode_count(&GET_ALL_CHILDREN_NUMBER.body()), Ok(9));
 
     GET_EPHEMERALS.asked(29, OpCode::GetEphemerals, |w| root.encode(w));
-    let paths = reply::children(&GET_EPHEMERALS.body()).unwrap();
+    let paths = reply::decode_children(&GET_EPHEMERALS.body()).unwrap();
     assert_eq!(paths, ["/a/s-0000000001", "/a/e"]);
 
     WHO_AM_I.asked(31, OpCode::WhoAmI, |_| {});
-    let infos = reply::client_infos(&WHO_AM_I.body()).unwrap();
+    let infos = reply::decode_auth_infos(&WHO_AM_I.body()).unwrap();
     let infos: Vec<_> = infos.iter().map(|info| (&*info.scheme, &*info.user)).collect();
     assert_eq!(infos, [("ip", "127.0.0.1"), ("digest", "u")]);
 }
@@ -298,20 +298,20 @@ fn watches_are_added_checked_and_removed() {
     let add = AddWatchRequest { path: "/p", mode: 1 };
     let body = ADD_WATCH.asked(32, OpCode::AddWatch, |w| add.encode(w)).body();
     assert_eq!(body.len(), 4);
-    assert_eq!(reply::error_body(&body), Ok(0));
+    assert_eq!(reply::decode_error_code(&body), Ok(0));
 
     let check = RemoveWatchesRequest { path: "/none2", kind: 3 };
     CHECK_WATCHES_NO_WATCHER.asked(34, OpCode::CheckWatches, |w| check.encode(w));
 
     let remove = RemoveWatchesRequest { path: "/none", kind: 2 };
     let body = REMOVE_WATCHES.asked(35, OpCode::RemoveWatches, |w| remove.encode(w)).body();
-    assert_eq!(reply::error_body(&body), Ok(0));
+    assert_eq!(reply::decode_error_code(&body), Ok(0));
 }
 
 #[test]
 fn set_watches_brings_missed_events_before_its_reply() {
     let mut out = Vec::new();
-    request_header(&mut out, 46, OpCode::SetWatches);
+    append_request_header(&mut out, 46, OpCode::SetWatches);
     let mut batch = SetWatches::new();
     batch.push(0, "/a");
     batch.push(2, "/a");
@@ -322,7 +322,7 @@ fn set_watches_brings_missed_events_before_its_reply() {
     assert_eq!(SET_WATCHES.body(), [0_u8; 0]);
 
     let mut out = Vec::new();
-    request_header(&mut out, 47, OpCode::SetWatches2);
+    append_request_header(&mut out, 47, OpCode::SetWatches2);
     batch.clear();
     batch.push(0, "/a");
     batch.push(3, "/p");
@@ -344,7 +344,7 @@ fn close_deletes_ephemeral_nodes_before_its_reply() {
 fn create2_in_a_transaction_is_answered_as_create() {
     let open = [Acl::open()];
     let mut out = Vec::new();
-    request_header(&mut out, 37, OpCode::Multi);
+    append_request_header(&mut out, 37, OpCode::Multi);
     let mut request = MultiWriter::new(&mut out);
     create("/p", b"", 0, &open).encode(&mut request.op(OpCode::Create));
     create("/p/b", b"b", 0, &open).encode(&mut request.op(OpCode::Create2));
@@ -362,7 +362,7 @@ fn create2_in_a_transaction_is_answered_as_create() {
     assert_eq!(out, unhex(MULTI.request));
 
     let mut paths = Vec::new();
-    let results = multi::results(&MULTI.body()).unwrap();
+    let results = multi::decode_results(&MULTI.body()).unwrap();
     assert_eq!(results.len(), 7);
     for result in &results {
         if let MultiResult::Create { path, stat } = result {
@@ -382,18 +382,18 @@ fn failed_transaction_has_no_error_in_its_header() {
     let (header, body) = MULTI_FAILED.answer();
     assert_eq!(header.err, 0);
     let expected = [0, -101, -2].map(MultiResult::Error);
-    assert_eq!(multi::results(&body).unwrap(), expected);
+    assert_eq!(multi::decode_results(&body).unwrap(), expected);
 }
 
 #[test]
 fn empty_transaction_has_an_empty_answer() {
-    assert_eq!(multi::results(&MULTI_EMPTY.body()), Ok(vec![]));
+    assert_eq!(multi::decode_results(&MULTI_EMPTY.body()), Ok(vec![]));
 }
 
 #[test]
 fn batch_of_reads_fails_one_by_one() {
     let mut out = Vec::new();
-    request_header(&mut out, 42, OpCode::MultiRead);
+    append_request_header(&mut out, 42, OpCode::MultiRead);
     let mut request = MultiWriter::new(&mut out);
     let reads = [
         (OpCode::GetChildren, "/a"),
@@ -408,7 +408,7 @@ fn batch_of_reads_fails_one_by_one() {
     request.finish();
     assert_eq!(out, unhex(MULTI_READ.request));
 
-    let results = multi::results(&MULTI_READ.body()).unwrap();
+    let results = multi::decode_results(&MULTI_READ.body()).unwrap();
     let [children, none, null, data] = results.as_slice() else {
         panic!("{results:?}");
     };

@@ -483,7 +483,7 @@ impl Inside {
                 let list = || call.read(&session, op::GetChildrenWithStat::new(&*target.path));
                 // A server that lags may not show a member that has entered just now.
                 let is_first = std::mem::take(&mut is_first);
-                let listed = if is_first { call.up_to_date(&session, list) } else { list() };
+                let listed = if is_first { call.read_after_sync(&session, list) } else { list() };
                 let (names, node) = match listed {
                     Err(error) if error.is_no_node() => return Ok(()),
                     listed => listed?,
@@ -536,7 +536,7 @@ impl Inside {
         let label = (op, "the others to leave");
         let left = target.run(deadline, label, |call| unless_silent(&session, call, leave));
         // This member has left, or leaves in the background.
-        left.map_err(Error::continued)
+        left.map_err(Error::continued_in_background)
     }
 
     /// Deletes our node and `ready`. Only the last member deletes `ready`, because slower members

@@ -106,7 +106,7 @@ impl Barrier {
                     return Ok(());
                 }
                 Err(error) if client.scope().is_retryable(&error) => {
-                    if call.up_to_date(client, || exists(path))?.exists() {
+                    if call.read_after_sync(client, || exists(path))?.exists() {
                         return Ok(());
                     }
                     // If the parent's children have changed, our create may have been applied, and
@@ -137,7 +137,7 @@ impl Barrier {
         loop {
             // Read behind a `sync`: a lagging server may not show a new barrier, or our lost
             // delete.
-            let found = call.up_to_date(client, || call.exists(client, path))?;
+            let found = call.read_after_sync(client, || call.exists(client, path))?;
             if !found.exists() {
                 return Ok(lost.is_some());
             }
@@ -183,7 +183,7 @@ impl Barrier {
     pub fn try_wait(&self) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_wait", |call| {
             let exists = || call.exists(&self.target.client, &self.target.path);
-            Ok(!call.up_to_date(&self.target.client, exists)?.exists())
+            Ok(!call.read_after_sync(&self.target.client, exists)?.exists())
         })
     }
 
@@ -200,7 +200,7 @@ impl Barrier {
             loop {
                 // A server that lags may show the barrier of an earlier round, or not show this
                 // round's barrier yet.
-                match call.up_to_date(client, read) {
+                match call.read_after_sync(client, read) {
                     Ok((_, watch)) => drop(call.wait_for(&[&watch])?),
                     Err(error) if error.is_no_node() => return Ok(()),
                     // This client may not read the barrier, but has to wait for it all the same.

@@ -238,7 +238,7 @@ impl Glob {
 
     /// Asks the servers whether they have reached `from`. If not, the caller has to begin again.
     fn restart_if_lost(&self, from: i64, call: &Call<'_>) -> Result<Option<GlobNews>> {
-        call.catch_up(&self.target.client)?;
+        call.sync_if_possible(&self.target.client)?;
         let is_lost = latest_zxid(&self.target.client).is_some_and(|zxid| zxid < from);
         Ok(if is_lost { self.tree.lock().history.as_ref().map(History::restart) } else { None })
     }

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | after a reconnect | the IO thread sends an `exists` in the background |
 //! | once somebody has waited for the loss | a watch, whose events each later poll takes |
-//! | when a request finds the node gone | that request reports the [`Deletion`] |
+//! | when a request finds the node gone | that request reports the [`DeletedFlag`] |
 //!
 //! The watch is on the node's children. An ephemeral node has none, so only its deletion fires the
 //! watch, and a write to the node does not.
@@ -22,9 +22,9 @@ use parking_lot::Mutex;
 
 use crate::client::call::read::Existence;
 use crate::client::call::wait::Signal;
-use crate::client::deletion::Deletion;
+use crate::client::deletion::DeletedFlag;
 use crate::client::op;
-use crate::client::rules::reread::{Coverage, Reread};
+use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::ArmedWatch;
@@ -59,7 +59,7 @@ struct NodeProbe {
     background: Background,
     path: String,
     czxid: i64,
-    deletion: Arc<Deletion>,
+    deletion: Arc<DeletedFlag>,
     renewal: Mutex<WatchRenewal>,
 }
 
@@ -97,7 +97,7 @@ impl HeldNode {
         self.node.czxid
     }
 
-    pub(crate) fn deletion(&self) -> &Arc<Deletion> {
+    pub(crate) fn deletion(&self) -> &Arc<DeletedFlag> {
         &self.node.deletion
     }
 
@@ -238,9 +238,10 @@ impl HeldNode {
         let node = self.node.clone();
         let list = op::GetChildrenWithStat::new(node.path.clone()).watcher(watch.events.watcher());
         *watch.armed.lock() = self.node.background.watch(list, move |listed| {
-            let coverage = if listed.is_ok() { Coverage::Deletion } else { Coverage::Nothing };
+            let coverage =
+                if listed.is_ok() { WatchCoverage::Deletion } else { WatchCoverage::NoEvents };
             match listed {
-                Ok((_, stat)) if Existence::Present(stat).may_be(node.czxid) => {}
+                Ok((_, stat)) if Existence::Present(stat).may_have_czxid(node.czxid) => {}
                 Ok(_) => node.deletion.report(),
                 Err(error) if error.is_no_node() => node.deletion.report(),
                 Err(_) => node.check(),
@@ -257,7 +258,7 @@ impl NodeProbe {
         let deletion = self.deletion.clone();
         let czxid = self.czxid;
         self.background.exists(self.path.clone(), move |_, found| {
-            if found.is_ok_and(|found| !found.may_be(czxid)) {
+            if found.is_ok_and(|found| !found.may_have_czxid(czxid)) {
                 deletion.report();
             }
         });
@@ -285,7 +286,7 @@ impl NodeProbe {
             WatchRenewal::Scheduled(reread) => reread.deadline(),
             // The request may fail, and its reply wakes nobody.
             WatchRenewal::Due | WatchRenewal::InFlight => {
-                self.background.scope().schedule_reread(Coverage::Nothing).deadline()
+                self.background.scope().schedule_reread(WatchCoverage::NoEvents).deadline()
             }
         }
     }

@@ -84,7 +84,7 @@ impl NamedNode {
         self.czxid = stat.czxid;
         // A silence that the session survived before the create must not count as a loss of the
         // node.
-        self.session = self.session.refreshed();
+        self.session = self.session.with_current_lease();
         Ok(self)
     }
 
@@ -203,8 +203,9 @@ pub(crate) fn remove(
     // Another client may take the name as soon as the node is gone. So after a lost reply, read the
     // node again instead of repeating the delete.
     loop {
-        let found = call.up_to_date(session, || call.exists(session, path));
-        let found = found.map_err(|error| if has_sent_delete { error.unsure() } else { error })?;
+        let found = call.read_after_sync(session, || call.exists(session, path));
+        let found = found
+            .map_err(|error| if has_sent_delete { error.mark_maybe_applied() } else { error })?;
         let czxid = found.stat().map(|stat| stat.czxid);
         let is_ours = match own_czxid.zip(czxid) {
             Some((own_czxid, czxid)) => own_czxid == czxid,

@@ -100,7 +100,7 @@ impl ProtectedNode {
     ) -> Result<(Self, Option<ChildNames>)> {
         let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique);
         let created = loop {
-            let with_stat = session.knows(ServerFeature::CreateWithStat);
+            let with_stat = session.may_use_feature(ServerFeature::CreateWithStat);
             let create = if with_stat { options.create().with_stat() } else { options.create() };
             let created = call.submit_auxiliary(session, create);
             // If this list fails, the caller lists the children again.
@@ -251,7 +251,8 @@ impl ProtectedNode {
     ) -> Result<()> {
         let call = self.session.new_call(op, &self.path).retry_until_deadline().until(deadline);
         let delete = |call: &Call<'_>| if hand_over(call) { Ok(()) } else { self.delete(call) };
-        call.run(|call| unless_silent(&self.session, call, delete)).map_err(Error::continued)
+        call.run(|call| unless_silent(&self.session, call, delete))
+            .map_err(Error::continued_in_background)
     }
 
     /// Deletes the node without waiting. The delete is retried until the node or the session is

@@ -54,7 +54,7 @@ impl Signal for SilenceSignal<'_> {
         let (epoch, state) = self.client.shared().epoch_and_state();
         // If the client or the handle's session has ended, the call reports that error instead.
         let is_open = !state.is_terminal() && loss != Loss::Closed;
-        let pin = self.client.scope().pin;
+        let pin = self.client.scope().pinned_epoch;
         is_open && pin.is_none_or(|pin| pin == epoch && loss == Loss::Silence)
     }
 

@@ -64,7 +64,7 @@ impl Target {
     /// are bound to a session share a separate value.
     pub(crate) fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<Registered<T>> {
         let scope = self.client.scope();
-        let name = format!("{:?}{}{}", scope.pin, scope.chroot.prefix(), self.path);
+        let name = format!("{:?}{}{}", scope.pinned_epoch, scope.chroot.prefix(), self.path);
         scope.shared.registry.get(name)
     }
 
@@ -89,7 +89,7 @@ impl Target {
     /// Whether the handle continues in the next session. A handle that is bound to a session does
     /// not.
     pub(crate) fn may_renew(&self) -> bool {
-        self.client.scope().pin.is_none()
+        self.client.scope().pinned_epoch.is_none()
     }
 
     /// Ends the calls under way.

@@ -130,7 +130,7 @@ impl Worker {
             } else {
                 Error::Timeout { sent: false, at }
             };
-            Err(error.continued())
+            Err(error.continued_in_background())
         })
     }
 }

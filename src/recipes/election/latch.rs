@@ -134,7 +134,7 @@ impl Latch {
                 if self.has_leadership() {
                     return Some(Ok(()));
                 }
-                self.failure().map(|error| Err(error.moved_to(call.at())))
+                self.failure().map(|error| Err(error.with_at(call.at())))
             })?
         })
     }

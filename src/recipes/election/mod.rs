@@ -355,7 +355,7 @@ impl Leadership {
             match call.write(session, set, Repeat::Idempotent) {
                 Err(error) if error.is_no_node() => {
                     // Whatever became of a lost attempt, the node is gone.
-                    call.resolved();
+                    call.note_not_applied();
                     self.0.held().deletion().report();
                     Err(call.error(RecipeError::NotHeld))
                 }

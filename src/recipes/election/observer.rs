@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::client::call::Call;
 use crate::client::op;
-use crate::client::rules::reread::{Coverage, Reread};
+use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
@@ -125,7 +125,7 @@ impl Observer {
             let session = call.session(&self.queue.target.client)?;
             let needs_sync =
                 last_seen.reread.is_some_and(|last| last.needs_sync(session.scope().connection()));
-            let caught_up = if needs_sync { call.catch_up(&session) } else { Ok(()) };
+            let caught_up = if needs_sync { call.sync_if_possible(&session) } else { Ok(()) };
             match caught_up.and_then(|()| watch_leader(&self.queue, &session, call)) {
                 Err(Error::SessionExpired { .. }) => call.check()?,
                 Ok(None) => {}
@@ -135,7 +135,8 @@ impl Observer {
                         .prepare(Some(StateRead { events, connection: scope.connection().number }));
                     self.freshness.publish();
                     last_seen.watch = Some(watch);
-                    last_seen.reread = Some(session.scope().schedule_reread(Coverage::Changes));
+                    last_seen.reread =
+                        Some(session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect));
                     if last_seen.reported.as_ref() != Some(&leader) {
                         last_seen.reported = Some(leader.clone());
                         return Ok(leader);

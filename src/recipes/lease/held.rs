@@ -91,7 +91,11 @@ impl HeldLease {
         });
         match released {
             Err(error @ Error::Timeout { .. }) if Instant::now() < self.end => {
-                Err(if self.release_in_background().is_ok() { error.continued() } else { error })
+                Err(if self.release_in_background().is_ok() {
+                    error.continued_in_background()
+                } else {
+                    error
+                })
             }
             released => released,
         }

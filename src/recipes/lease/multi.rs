@@ -121,7 +121,7 @@ impl MultiLease {
     /// because each attempt costs round trips.
     fn leases(&self, call: &Call<'_>) -> Result<impl Iterator<Item = Lease> + '_> {
         // An earlier process of this holder may have taken a lease a moment ago.
-        let mut records = call.up_to_date(&self.target.client, || self.read_records(call))?;
+        let mut records = call.read_after_sync(&self.target.client, || self.read_records(call))?;
         let own = records.iter().find(|(_, record)| self.is_own(record));
         let own = own.map(|(slot, _)| *slot);
         let first_end = match records.get(&0) {

@@ -60,7 +60,7 @@ impl Lease {
                 LeaseRecord::decode(data).ok().filter(|record| record.holder != self.identifier);
             record.map(|record| record.end * 1000)
         };
-        match call.up_to_date(client, || call.read(client, op::GetData::new(self.node()))) {
+        match call.read_after_sync(client, || call.read(client, op::GetData::new(self.node()))) {
             Ok((data, _)) if end_of_other(&data).is_some() => {}
             Err(error) if !error.is_no_node() => return Err(error),
             _ => return Ok(None),
@@ -91,7 +91,7 @@ impl Lease {
             let current =
                 self.read_with_time(lock.session(), stamp, |stat| Some(stat.mtime_ms), call)?;
             let Some(current) = current else { return Ok(None) };
-            call.resolved();
+            call.note_not_applied();
             let fence = current.stat.map(|stat| stat.czxid);
             if let Some(LostWrite { before, data, until }) = lost.take() {
                 // The write whose reply was lost has been applied.

@@ -236,7 +236,7 @@ impl DelayedLock {
         if !delay_end.is_over() {
             call.check_may_wait()?;
         }
-        if call.wait_for_until(&[&watch], delay_end)? != WakeReason::Time {
+        if call.wait_for_until(&[&watch], delay_end)? != WakeReason::Deadline {
             return Ok(MarkerWrite::Conflict);
         }
         let set =
@@ -319,7 +319,7 @@ impl DelayedGuard {
             unless_silent(&session, call, |call| self.delete_nodes(&session, &node, call))
         });
         // After an error, the drop of the guard continues the release in the background.
-        released.map_err(Error::continued)
+        released.map_err(Error::continued_in_background)
     }
 
     fn delete_nodes(&mut self, session: &Session, node: &str, call: &Call<'_>) -> Result<()> {
@@ -329,7 +329,7 @@ impl DelayedGuard {
             // An attempt that lost its reply has deleted both nodes, and any marker belongs to the
             // next holder. Or somebody has deleted the marker by hand.
             Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
-                self.hold.leave(call).map_err(Error::unsure)
+                self.hold.leave(call).map_err(Error::mark_maybe_applied)
             }
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                 self.hold.own_node().delete(call)

@@ -81,7 +81,7 @@ impl Hold {
     /// Forgets earlier silences of the session. The session has survived them, and the lock was not
     /// held at the time.
     pub(crate) fn refresh(&mut self) {
-        self.own_node.session = self.own_node.session.refreshed();
+        self.own_node.session = self.own_node.session.with_current_lease();
         self.held.session = self.own_node.session.clone();
     }
 
@@ -186,7 +186,7 @@ impl Hold {
 
     /// Returns a proof that this process holds the lock, which another process can check.
     pub fn sequencer(&self) -> Sequencer {
-        let path = self.session().scope().chroot.down(self.path());
+        let path = self.session().scope().chroot.to_server_path(self.path());
         Sequencer::new(self.fence(), self.held.czxid(), path.into(), self.held.deletion().clone())
     }
 
@@ -231,7 +231,7 @@ impl Hold {
         }
         match first_error {
             None => Ok(()),
-            Some(error) if is_any_released => Err(error.unsure()),
+            Some(error) if is_any_released => Err(error.mark_maybe_applied()),
             Some(error) => Err(error),
         }
     }

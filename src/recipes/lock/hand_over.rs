@@ -248,8 +248,8 @@ impl SiblingHandle {
             let change = StageChange { sibling: predecessor, from: stage, session };
             match call.wait_for_signals(&[&change], watch_from)? {
                 WakeReason::Event => {}
-                WakeReason::Time => return Ok(SiblingWait::MustWatch),
-                WakeReason::Check => return Ok(SiblingWait::MustList),
+                WakeReason::Deadline => return Ok(SiblingWait::MustWatch),
+                WakeReason::RereadDue => return Ok(SiblingWait::MustList),
             }
         }
     }

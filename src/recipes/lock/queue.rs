@@ -140,11 +140,11 @@ impl LockQueue {
     /// Acquires the lock in this session.
     pub(crate) fn acquire_in_session(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
         loop {
-            if call.only_tries() {
+            if call.is_try_only() {
                 self.check_free(session, call)?;
             }
             let pending = PendingSibling::announce(&self.target, self.role);
-            let expects_hand_over = !call.only_tries()
+            let expects_hand_over = !call.is_try_only()
                 && pending.as_ref().is_some_and(PendingSibling::is_likely_behind_sibling);
             let (own_node, children) =
                 ProtectedNode::create_with(session, &self.new_node(), !expects_hand_over, call)?;
@@ -178,7 +178,7 @@ impl LockQueue {
         let is_free =
             |children: &ChildNames| !who_holds::has_contender(children, self.role.rivals());
         let list = || call.read(session, op::GetChildren::new(self.path()));
-        match call.find(session, is_free, list) {
+        match call.read_with_sync_fallback(session, is_free, list) {
             Ok(children) if !is_free(&children) => call.check_may_wait(),
             Err(error) if !error.is_no_node() => Err(error),
             _ => Ok(()),
@@ -269,7 +269,7 @@ impl LockQueue {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<AcquireStep> {
-        if call.only_tries() {
+        if call.is_try_only() {
             // The predecessor may have left since the listing.
             if call.exists(session, &self.target.below(predecessor))?.exists() {
                 hold.leave(call)?;
@@ -333,7 +333,7 @@ fn wait_for_previous_sibling(
     call: &Call<'_>,
 ) -> Result<AcquireStep> {
     let Some(sibling) = &hold.sibling else { return Ok(AcquireStep::List) };
-    if call.only_tries() {
+    if call.is_try_only() {
         return Ok(AcquireStep::List);
     }
     Ok(match sibling.wait_for_previous(session, call)? {

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 
 use crate::client::call::Call;
 use crate::client::call::wait::Signal;
-use crate::client::deletion::Deletion;
+use crate::client::deletion::DeletedFlag;
 use crate::client::op;
-use crate::client::rules::reread::{Coverage, Reread};
+use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::queue::WatchQueue;
@@ -39,7 +39,7 @@ pub struct Revocation {
     session: Session,
     /// The path of the holder's node.
     path: String,
-    deletion: Arc<Deletion>,
+    deletion: Arc<DeletedFlag>,
     watch: Watch,
     is_requested: bool,
     /// When to read the node again without an event.
@@ -61,7 +61,7 @@ impl Revocation {
             deletion,
             watch,
             is_requested,
-            reread: session.scope().schedule_reread(Coverage::Changes),
+            reread: session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
         })
     }
 
@@ -123,7 +123,7 @@ impl Revocation {
             Err(Error::Timeout { .. }) if !has_event => {}
             Err(error) => return Err(error),
         }
-        self.reread = scope.schedule_reread(Coverage::Changes);
+        self.reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
         Ok(true)
     }
 }
@@ -132,7 +132,7 @@ impl Revocation {
 fn read_request(
     session: &Session,
     path: &str,
-    deletion: &Deletion,
+    deletion: &DeletedFlag,
     call: &Call<'_>,
 ) -> Result<(Watch, bool)> {
     match call.watch(session, |watcher| op::GetData::new(path).watcher(watcher)) {
@@ -168,7 +168,10 @@ impl RevokeSignal {
             background: Background::of(session),
             path: path.to_owned(),
             events: WatchQueue::new(),
-            armed: Mutex::new((None, session.scope().schedule_reread(Coverage::Changes))),
+            armed: Mutex::new((
+                None,
+                session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
+            )),
             flags: Arc::new(RevokeFlags {
                 is_requested: is_requested.into(),
                 needs_read: true.into(),
@@ -212,7 +215,7 @@ impl Signal for RevokeSignal {
         let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
         let needs_read = self.flags.needs_read.swap(false, Ordering::SeqCst);
         if needs_read || scope.reread_reason(reread, has_event).is_some() {
-            *reread = scope.schedule_reread(Coverage::Changes);
+            *reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
             *watch = self.read();
         }
         reread.deadline()

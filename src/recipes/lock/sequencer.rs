@@ -11,7 +11,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::deletion::Deletion;
+use crate::client::deletion::DeletedFlag;
 use crate::client::op::Version;
 use crate::client::transaction::ClientTransaction;
 use crate::error::{Error, Result};
@@ -67,11 +67,11 @@ pub struct Sequencer {
     /// The path includes the chroot, because the process that checks it may use another chroot.
     path: Arc<str>,
     /// Reports a missing node to the guard. A parsed sequencer has no guard to report to.
-    deletion: Arc<Deletion>,
+    deletion: Arc<DeletedFlag>,
 }
 
 impl Sequencer {
-    pub(crate) fn new(fence: i64, czxid: i64, path: Arc<str>, deletion: Arc<Deletion>) -> Self {
+    pub(crate) fn new(fence: i64, czxid: i64, path: Arc<str>, deletion: Arc<DeletedFlag>) -> Self {
         Self { fence, czxid, path, deletion }
     }
 
@@ -107,9 +107,9 @@ impl Sequencer {
         target.run(target.deadline(), "check", |call| {
             let exists = || call.exists(client, &target.path);
             // A server that lags behind could still show the node of a former holder.
-            let found = call.up_to_date(&target.client, exists)?;
+            let found = call.read_after_sync(&target.client, exists)?;
             // If the node is unreadable, its existence is proof enough, because its name is unique.
-            let is_held = found.may_be(self.czxid);
+            let is_held = found.may_have_czxid(self.czxid);
             if !is_held {
                 self.deletion.report();
             }
@@ -134,7 +134,7 @@ impl Sequencer {
             let why = "it is outside the client's chroot";
             return Err(Error::invalid("sequencer", &self.path, why));
         }
-        Ok(chroot.up(self.path.to_string()))
+        Ok(chroot.to_client_path(self.path.to_string()))
     }
 }
 

@@ -117,7 +117,7 @@ impl<'a> ContenderName<'a> {
     pub(crate) fn parse(name: &'a str, patterns: &[NamePattern<'_>]) -> Option<Self> {
         patterns.iter().find_map(|pattern| {
             // A minus sign may belong to the pattern or to the number. The pattern decides.
-            let mut cuts = path::sequence_cuts(name);
+            let mut cuts = path::sequence_splits(name);
             let (_, sequence) = cuts.find(|(prefix, _)| prefix.ends_with(pattern.text))?;
             Some(Self { name, kind: pattern.kind, sequence })
         })

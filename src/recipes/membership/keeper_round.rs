@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::client::call::read::{Existence, UNKNOWN_CZXID};
 use crate::client::op::{self, CreateMode, Created, Version};
-use crate::client::rules::reread::{Coverage, Reread, UNREADABLE_POLL_INTERVAL};
+use crate::client::rules::reread::{Reread, UNREADABLE_POLL_INTERVAL, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::parents::ParentCreation;
 use crate::client::task::request::{ExistsRequest, TaskRequest, WatchRequest};
@@ -200,7 +200,7 @@ impl RoundState {
             }
             Err(error) if error.is_no_node() => {
                 let parents =
-                    ParentCreation::above(&self.session, &self.shared.path, &self.shared.acl);
+                    ParentCreation::for_node(&self.session, &self.shared.path, &self.shared.acl);
                 Ok(KeeperStep::CreateParents(Box::new(parents)))
             }
             Err(error) => self.after_failed_create(error),
@@ -271,7 +271,11 @@ impl RoundState {
 
     fn after_read(&mut self) -> KeeperStep {
         if let Some(czxid) = self.written_to {
-            return if self.found.may_be(czxid) { self.report_present() } else { KeeperStep::Done };
+            return if self.found.may_have_czxid(czxid) {
+                self.report_present()
+            } else {
+                KeeperStep::Done
+            };
         }
         let is_taken = match (self.found, self.shared.lifetime) {
             (Existence::Absent, _) => {
@@ -366,11 +370,11 @@ impl RoundState {
         let coverage = match request.watch(turn, &self.session, read)? {
             Ok((_, watch)) => {
                 self.watch = Some(watch);
-                Coverage::Deletion
+                WatchCoverage::Deletion
             }
             Err(error) if error.is_no_node() => return Ok(KeeperStep::Done),
             // The earlier watch may not report when the name is free.
-            Err(error) if error.code() == Some(Code::NoAuth) => Coverage::Nothing,
+            Err(error) if error.code() == Some(Code::NoAuth) => WatchCoverage::NoEvents,
             Err(error) => return Err(error.into()),
         };
         self.shared.state.change(|state| {
@@ -440,14 +444,14 @@ impl RoundState {
         KeeperStep::Sleep(self.session.scope().schedule_reread(self.coverage()))
     }
 
-    fn coverage(&self) -> Coverage {
+    fn coverage(&self) -> WatchCoverage {
         let is_watched = self.watch.is_some();
         match self.shared.lifetime {
             NodeLifetime::Ttl(ttl) if is_watched || ttl / 2 < UNREADABLE_POLL_INTERVAL => {
-                Coverage::DeletionEvery(ttl / 2)
+                WatchCoverage::DeletionEvery(ttl / 2)
             }
-            _ if is_watched => Coverage::Deletion,
-            _ => Coverage::Nothing,
+            _ if is_watched => WatchCoverage::Deletion,
+            _ => WatchCoverage::NoEvents,
         }
     }
 

@@ -160,7 +160,8 @@ impl KeeperShared {
                     plan.data_version > 0 && state.written_version != Some(plan.data_version);
                 if is_new {
                     let was_sent = state.sent_version == Some(plan.data_version);
-                    let error = if was_sent { error.clone().unsure() } else { error.clone() };
+                    let error =
+                        if was_sent { error.clone().mark_maybe_applied() } else { error.clone() };
                     state.refused = Some((plan.data_version, error));
                 }
                 if is_new && state.data_version == plan.data_version {

@@ -118,7 +118,7 @@ fn remove_unless_silent(
 fn is_of_session(found: Existence, session: &Session, path: &str, call: &Call<'_>) -> Result<bool> {
     match found.stat() {
         Some(stat) => Ok(stat.ephemeral_owner == session.id()),
-        None => call.owns(session, path),
+        None => call.owns_ephemeral(session, path),
     }
 }
 

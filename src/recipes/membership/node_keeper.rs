@@ -65,7 +65,7 @@ impl Task for NodeKeeper {
             };
             turn.call.check()?;
             match (failed, self.round.take()) {
-                (Some(error), _) if self.client.scope().is_renewed_after(&error) => {}
+                (Some(error), _) if self.client.scope().survives_expiry(&error) => {}
                 (Some(error), None) => return Err(error),
                 (Some(error), Some(round))
                     if !self.shared.revert_refused_data(round.plan(), &error) =>
@@ -113,7 +113,7 @@ impl NodeKeeper {
         if error.is_terminal() || error.is_lost() {
             return Err(error);
         }
-        let error = error.with_unsure(false);
+        let error = error.with_maybe_applied(false);
         client_log!(Warn, self.client.label(), "cannot keep {}: {error}", self.shared.path);
         let was_never_created = self.shared.state.change(|state| {
             // The node may still exist, and has to be deleted in the end. Remember the session of

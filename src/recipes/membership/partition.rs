@@ -43,7 +43,7 @@ impl<T> Partition<T> {
     pub(crate) fn new(session: &Session, party: PartyWatch, held: Vec<(T, Hold)>) -> Self {
         let party = Arc::new(party);
         held.iter().for_each(|(_, hold)| hold.held().stop_at(party.clone()));
-        Self { session: session.refreshed(), party, held }
+        Self { session: session.with_current_lease(), party, held }
     }
 
     /// Returns the state of the partition, without waiting for a server. It changes from

@@ -374,7 +374,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 None => Deadline::NEVER,
             };
             match (call.wait_for_until(&[&watch], settled)?, share) {
-                (WakeReason::Time, Some(share)) => {
+                (WakeReason::Deadline, Some(share)) => {
                     return Ok((share, PartyWatch::new(session, children, watch)));
                 }
                 (WakeReason::Event, _) => {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::client::call::wait::Signal;
 use crate::client::op;
-use crate::client::rules::reread::{Coverage, Reread};
+use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::watch::Watch;
@@ -42,7 +42,9 @@ impl PartyWatch {
         Self {
             background: Background::of(session),
             list: Arc::new(MemberList { names, watch, is_outdated: AtomicBool::new(false) }),
-            reread: Mutex::new(session.scope().schedule_reread(Coverage::Changes)),
+            reread: Mutex::new(
+                session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
+            ),
         }
     }
 
@@ -81,7 +83,7 @@ impl Signal for PartyWatch {
         let mut reread = self.reread.lock();
         // An event sets the signal, and needs no read.
         if scope.reread_reason(&reread, false).is_some() {
-            *reread = scope.schedule_reread(Coverage::Changes);
+            *reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
             if !self.is_set() {
                 self.compare();
             }

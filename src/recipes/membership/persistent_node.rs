@@ -250,7 +250,7 @@ impl KeptNode {
             .lock()
             .node
             .as_ref()
-            .is_some_and(|node| node.session.refreshed().is_sure())
+            .is_some_and(|node| node.session.with_current_lease().is_sure())
     }
 
     /// Whether [`presence`](Self::presence) is up to date: the client is connected, and has found
@@ -309,7 +309,7 @@ impl KeptNode {
             let written = self.shared.state.wait(call, |state| {
                 let refused = state.refused.as_ref().filter(|refused| refused.0 >= wanted);
                 if let Some((_, error)) = refused {
-                    return Some(Err(error.clone().moved_to(call.at())));
+                    return Some(Err(error.clone().with_at(call.at())));
                 }
                 if state.written_version.is_some_and(|written| written >= wanted) {
                     return Some(Ok(()));
@@ -357,7 +357,7 @@ impl KeptNode {
                 // The keeper may not have noticed yet that the client was closed.
                 let ended = self.target.client.session().err().filter(Error::is_terminal);
                 return Err(match ended.or(failed) {
-                    Some(error) if error.is_terminal() => error.moved_to(call.at()),
+                    Some(error) if error.is_terminal() => error.with_at(call.at()),
                     _ => call.error(RecipeError::NotHeld),
                 });
             };
@@ -369,7 +369,7 @@ impl KeptNode {
             }
             removed
         });
-        closed.map_err(Error::continued)
+        closed.map_err(Error::continued_in_background)
     }
 
     /// Waits until the node exists. With `is_try`, returns false as soon as another session has the
@@ -423,7 +423,7 @@ impl KeeperState {
     /// Returns the keeper's last error, or `Closed` if it ended without an error.
     fn failure(&self, call: &Call<'_>) -> Error {
         let closed = || Error::Closed { sent: false, at: call.at() };
-        self.last_error.clone().map_or_else(closed, |error| error.moved_to(call.at()))
+        self.last_error.clone().map_or_else(closed, |error| error.with_at(call.at()))
     }
 }
 

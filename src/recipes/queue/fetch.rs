@@ -177,7 +177,7 @@ impl QueueReader<'_> {
             return self.call.check();
         }
         // No item has been taken, even if a write to the queue's node has an unknown outcome.
-        Err(error.with_unsure(false))
+        Err(error.with_maybe_applied(false))
     }
 }
 

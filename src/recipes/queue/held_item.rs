@@ -204,7 +204,7 @@ impl HeldItem {
                     self.hold.disarm();
                     return Ok(Vec::new());
                 }
-                call.resolved();
+                call.note_not_applied();
                 *lost_reply = None;
             }
             let transaction = self.removal().and(more.clone());
@@ -247,7 +247,7 @@ impl HeldItem {
         let is_same_node = stat.czxid < self.hold.czxid;
         let has_only_remainder = self.remainder.is_some() && stat.version != self.version;
         if is_same_node && !has_only_remainder {
-            call.resolved();
+            call.note_not_applied();
             return Err(call.error(RecipeError::NotHeld));
         }
         Ok(())
@@ -302,7 +302,7 @@ impl HeldItem {
         let released = target.run(target.deadline(), "release", |call| {
             unless_silent(&session, call, |call| self.delete_hold(call))
         });
-        released.map_err(Error::continued)
+        released.map_err(Error::continued_in_background)
     }
 
     fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
@@ -318,7 +318,10 @@ impl HeldItem {
                 // If the release was applied, a repetition could delete the next consumer's hold.
                 Err(error) if error.is_transient() => {
                     let is_unsure = error.applied() == Applied::Unknown;
-                    if !self.hold_exists(call).map_err(|error| error.with_unsure(is_unsure))? {
+                    if !self
+                        .hold_exists(call)
+                        .map_err(|error| error.with_maybe_applied(is_unsure))?
+                    {
                         break;
                     }
                 }
@@ -332,8 +335,8 @@ impl HeldItem {
     /// Whether our hold's node still exists, after all earlier requests of this session.
     fn hold_exists(&self, call: &Call<'_>) -> Result<bool> {
         let NamedNode { session, path, czxid, .. } = &self.hold;
-        let found = call.up_to_date(session, || call.exists(session, path))?;
-        Ok(found.may_be(*czxid))
+        let found = call.read_after_sync(session, || call.exists(session, path))?;
+        Ok(found.may_have_czxid(*czxid))
     }
 }
 

@@ -201,7 +201,7 @@ pub(crate) struct QueueEntry {
 impl QueueEntry {
     /// Returns the name without its sequence number.
     pub(crate) fn prefix(&self) -> &str {
-        path::sequence_cuts(&self.name)
+        path::sequence_splits(&self.name)
             .find(|(_, sequence)| path::creation_order(*sequence) == self.sequence)
             .map_or(&self.name, |(prefix, _)| prefix)
     }
@@ -220,7 +220,7 @@ pub(super) fn due_prefix(ms: i64) -> String {
 /// Returns the rank and the sequence number in a name. A dash may end the prefix or be the sign of
 /// the number, so `rank` is tried with both prefixes.
 fn split_name(name: &str, rank: impl Fn(&str) -> Option<i64>) -> Option<(i64, i32)> {
-    path::sequence_cuts(name).find_map(|(prefix, sequence)| Some((rank(prefix)?, sequence)))
+    path::sequence_splits(name).find_map(|(prefix, sequence)| Some((rank(prefix)?, sequence)))
 }
 
 /// Like [`split_name`], for names that have exactly one `prefix` and one `rank`.

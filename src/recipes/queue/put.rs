@@ -116,7 +116,7 @@ impl ItemStore {
         let transaction = creates.iter().cloned().fold(Transaction::new(), Transaction::op);
         match call.write(client, transaction, Repeat::IfNotApplied) {
             Ok(results) => Ok(created_names(&results)),
-            Err(error) => Err(error.moved_to(call.at())),
+            Err(error) => Err(error.with_at(call.at())),
         }
     }
 
@@ -165,7 +165,7 @@ impl ItemStore {
                 Err(Error::Transaction {
                     index: 0, code: Code::BadVersion | Code::NoNode, ..
                 }) => {}
-                Err(error) => return Err(explain_exhaustion(error, call).moved_to(call.at())),
+                Err(error) => return Err(explain_exhaustion(error, call).with_at(call.at())),
             }
         }
     }
@@ -175,7 +175,7 @@ impl ItemStore {
         let client = &self.target.client;
         let read = || call.read(client, op::GetData::new(&*self.target.path));
         let mut node = match consistency {
-            Consistency::Synced => call.up_to_date(client, read),
+            Consistency::Synced => call.read_after_sync(client, read),
             Consistency::MayLag => read(),
         };
         while node.as_ref().is_err_and(Error::is_no_node) {

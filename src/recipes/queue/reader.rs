@@ -149,7 +149,7 @@ impl<'a> QueueReader<'a> {
         if self.consistency == Consistency::MayLag || self.synced_connection == connection {
             return read();
         }
-        let found = self.call.up_to_date(client, read)?;
+        let found = self.call.read_after_sync(client, read)?;
         self.synced_connection = connection;
         Ok(found)
     }

@@ -90,7 +90,7 @@ impl QueueReader<'_> {
     /// serves as a sample.
     fn would_watch_report_items(&self) -> Result<bool> {
         let Some(last) = self.cache.entries.last() else { return Ok(false) };
-        if !self.call.session(self.client)?.knows(ServerFeature::PersistentWatches) {
+        if !self.call.session(self.client)?.may_use_feature(ServerFeature::PersistentWatches) {
             return Ok(false);
         }
         let sample = self.call.exists(self.client, &self.store.target.below(&last.name))?;

@@ -115,9 +115,9 @@ impl ItemStore {
         // atomic, so the first node shows the outcome for all nodes.
         let Some(first) = removals.first() else { return Ok(RemovalOutcome::NotApplied) };
         let client = &self.target.client;
-        match call.up_to_date(client, || call.exists(client, &first.path)) {
+        match call.read_after_sync(client, || call.exists(client, &first.path)) {
             Ok(Existence::Present(stat)) if first.is_unchanged(&stat) => {
-                call.resolved();
+                call.note_not_applied();
                 Ok(RemovalOutcome::NotApplied)
             }
             // This client cannot tell whether it has taken the item, or another consumer has.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::client::call::wait::WakeReason;
 use crate::client::op;
-use crate::client::rules::reread::Coverage;
+use crate::client::rules::reread::WatchCoverage;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::stat::Stat;
@@ -125,9 +125,9 @@ impl QueueReader<'_> {
     fn sleep(&mut self, due_ms: Option<i64>) -> Result<()> {
         self.cache.note_watch_used();
         let (items_watch, coverage) = match (&self.items_watch, self.cache.watch()) {
-            (Some(one_shot), _) => (one_shot, Coverage::Changes),
+            (Some(one_shot), _) => (one_shot, WatchCoverage::ChangesUntilReconnect),
             // A persistent watch reports reconnects, but nothing about an unreadable item.
-            (None, Some(persistent)) => (persistent, Coverage::Nothing),
+            (None, Some(persistent)) => (persistent, WatchCoverage::NoEvents),
             (None, None) => return Ok(()),
         };
         let watches: Vec<_> = [items_watch].into_iter().chain(&self.holds_watch).collect();
@@ -142,7 +142,7 @@ impl QueueReader<'_> {
                 let left = Duration::from_millis(left_ms.unsigned_abs());
                 until = Deadline::after(left.min(CLOCK_POLL_INTERVAL));
             }
-            if self.call.wait_for_reread(&watches, reread, until)? != WakeReason::Time {
+            if self.call.wait_for_reread(&watches, reread, until)? != WakeReason::Deadline {
                 return Ok(());
             }
         }

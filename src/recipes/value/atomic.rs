@@ -377,7 +377,7 @@ impl AtomicValue {
         if error.is_terminal() || !self.is_unchanged(expected, call).unwrap_or(false) {
             return Err(error);
         }
-        call.resolved();
+        call.note_not_applied();
         Ok(())
     }
 
@@ -421,7 +421,7 @@ impl AtomicValue {
     /// before the check.
     fn is_unchanged(&self, expected: Option<&Stat>, call: &Call<'_>) -> Result<bool> {
         let exists = || call.exists(&self.target.client, &self.target.path);
-        let current = call.up_to_date(&self.target.client, exists)?;
+        let current = call.read_after_sync(&self.target.client, exists)?;
         Ok(match (expected, current) {
             (None, Existence::Absent) => true,
             (Some(expected), Existence::Present(current)) => is_same_data(expected, &current),
@@ -439,7 +439,7 @@ impl AtomicValue {
     }
 
     fn read_synced(&self, call: &Call<'_>) -> Result<(Vec<u8>, Option<Stat>)> {
-        call.up_to_date(&self.target.client, || self.read(call))
+        call.read_after_sync(&self.target.client, || self.read(call))
     }
 
     /// Creates the node, and its parents if they are missing.

@@ -166,7 +166,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
         let watch = if default.is_none() { watch.existing() } else { watch };
         let may_start_unread = default.is_some() && !is_legacy;
         let first_read = read_first(&watch, client, may_start_unread)
-            .map_err(|error| error.moved_to(At::new("open", path)))?;
+            .map_err(|error| error.with_at(At::new("open", path)))?;
         let mut first_mark = None;
         let parsed = match first_read {
             FirstRead::Done(node) => {

@@ -315,8 +315,8 @@ impl<T> Modeled<T> {
         // The guard's handle may have another chroot, so the transaction uses absolute paths.
         let target = &self.target;
         let root = hold.session().unrooted();
-        let hold_path = hold.session().scope().chroot.down(hold.path());
-        let path = target.client.scope().chroot.down(&target.path);
+        let hold_path = hold.session().scope().chroot.to_server_path(hold.path());
+        let path = target.client.scope().chroot.to_server_path(&target.path);
         let mut exists = true;
         loop {
             let check = Transaction::new().check(&*hold_path, Version::Any);
@@ -349,7 +349,7 @@ impl<T> Modeled<T> {
     }
 
     fn read_synced(&self, call: &Call<'_>) -> Result<(T, Stat)> {
-        call.up_to_date(&self.target.client, || self.read(call))
+        call.read_after_sync(&self.target.client, || self.read(call))
     }
 
     fn encode(&self, op: &'static str, value: &T) -> Result<Vec<u8>> {

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
 use crate::client::call::wait::WakeReason;
-use crate::client::rules::reread::{Coverage, Reread};
+use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
@@ -109,7 +109,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                     loop {
                         let woken =
                             call.wait_for_until(last_read.watch.as_ref().as_slice(), settled)?;
-                        if woken == WakeReason::Time {
+                        if woken == WakeReason::Deadline {
                             break;
                         }
                         let before = mark;
@@ -166,7 +166,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         loop {
             let before = client.scope().connection();
             if last_read.reread.is_some_and(|reread| reread.needs_sync(before)) {
-                call.catch_up(client)?;
+                call.sync_if_possible(client)?;
             }
             let (state, watch) = self.read_and_watch(call)?;
             let connection = client.scope().connection();
@@ -175,8 +175,11 @@ impl<S: WatchedPart> BlockingWatch<S> {
                 let events = watch.events().clone();
                 self.freshness.prepare(Some(StateRead { events, connection: connection.number }));
                 last_read.watch = Some(watch);
-                last_read.reread =
-                    Some(Reread::after_read(Coverage::Changes, connection, Instant::now()));
+                last_read.reread = Some(Reread::after_read(
+                    WatchCoverage::ChangesUntilReconnect,
+                    connection,
+                    Instant::now(),
+                ));
                 last_read.is_undelivered = last_read.delivered.as_ref() != Some(&mark);
                 return Ok((state, mark));
             }

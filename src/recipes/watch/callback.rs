@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use crate::client::Client;
 use crate::client::op::{self, Operation};
 use crate::client::rules::reread::{
-    Coverage, Reread, SessionConnection, UNREADABLE_BACKOFF, caught_up,
+    Reread, SessionConnection, UNREADABLE_BACKOFF, WatchCoverage, tolerate_refused_sync,
 };
 use crate::client::rules::retry::RetryPacer;
 use crate::client::task::background::Background;
@@ -111,7 +111,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
                 pacer: RetryPacer::default(),
                 unreadable_backoff: Duration::ZERO,
                 delivered: None,
-                reread: client.scope().schedule_reread(Coverage::ChangesAndReconnects),
+                reread: client.scope().schedule_reread(WatchCoverage::ChangesAndReconnects),
                 callback: Some(callback),
             }),
         });
@@ -235,13 +235,13 @@ impl<S: WatchedPart> CallbackWatch<S> {
     fn submit_sync(self: &Arc<Self>, connection: SessionConnection) -> Result<()> {
         let watch = self.clone();
         let on_reply = move |reply: Result<String>| {
-            let reply = caught_up(reply);
+            let reply = tolerate_refused_sync(reply);
             let mut inner = watch.inner.lock();
             inner.is_reading = false;
             inner.pacer.note_reply(&reply);
             inner.unreadable_backoff = Duration::ZERO;
             if reply.is_ok() {
-                let coverage = Coverage::ChangesAndReconnects;
+                let coverage = WatchCoverage::ChangesAndReconnects;
                 inner.reread = Reread::after_read(coverage, connection, Instant::now());
             }
             drop(inner);

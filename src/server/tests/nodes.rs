@@ -65,8 +65,8 @@ fn a_multi_sees_its_own_changes_and_leaves_none_if_it_fails() {
     let tree = w.zk.tree();
     let zxid = w.zk.zxid();
     let reply = w.ok(&a, &multi(OpCode::Multi, &ops));
-    let results = crate::proto::multi::results(reply.reply().1.rest()).unwrap();
-    assert_eq!(crate::proto::multi::culprit(&results), Some((3, Code::NotEmpty)));
+    let results = crate::proto::multi::decode_results(reply.reply().1.rest()).unwrap();
+    assert_eq!(crate::proto::multi::find_refused_op(&results), Some((3, Code::NotEmpty)));
     assert_eq!((w.zk.tree(), w.zk.zxid()), (tree, zxid + 1));
     ops.swap(3, 4);
     assert_eq!(

@@ -150,7 +150,7 @@ fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
     match path::validate(chroot) {
         Ok(()) => Ok(chroot),
         Err(why) => {
-            let why = path::name_forbidden_character(why.into(), chroot);
+            let why = path::append_forbidden_character(why.into(), chroot);
             Err(format!("chroot `{}`: {why}", path::escaped(chroot)))
         }
     }

@@ -347,7 +347,7 @@ fn send_auth<T, W>(link: &mut Link<T, W>, auths: &[Auth<T>], index: usize) {
     link.make_room_for_secret(request.len() + 4);
     link.write_raw(|out| {
         let start = frame::begin_frame(out);
-        header::request_header(out, XID_AUTH, OpCode::Auth);
+        header::append_request_header(out, XID_AUTH, OpCode::Auth);
         request.encode(&mut Writer::new(out));
         frame::end_frame(out, start);
     });
@@ -356,7 +356,7 @@ fn send_auth<T, W>(link: &mut Link<T, W>, auths: &[Auth<T>], index: usize) {
 
 fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     let mut frame = zeroize::Zeroizing::new(Vec::with_capacity(token.expose().len() + 16));
-    frame::request(&mut frame, OpCode::Sasl, |out| {
+    frame::append_request(&mut frame, OpCode::Sasl, |out| {
         Writer::new(out).buffer(Some(token.expose()));
     });
     link.make_room_for_secret(frame.len());

@@ -20,7 +20,7 @@ impl<T, W: Clone> Machine<T, W> {
     /// that it probably does not know.
     pub(crate) fn on_closed_by_server(&mut self, now: Instant) -> Option<OpCode> {
         let link = self.link.as_ref().filter(|link| link.is_keeper && self.is_serving())?;
-        let op = link.front_op().filter(|op| op.is_after_3_4())?;
+        let op = link.front_op().filter(|op| op.needs_server_3_5())?;
         self.missing.note_unanswered(op, now);
         Some(op)
     }

@@ -38,7 +38,7 @@ pub(super) fn send_sync<T, W>(link: &mut Link<T, W>, owner: Owner<T>, now: Insta
 pub(super) fn send_ping<T, W>(link: &mut Link<T, W>) {
     link.write_raw(|out| {
         let start = frame::begin_frame(out);
-        header::request_header(out, XID_PING, OpCode::Ping);
+        header::append_request_header(out, XID_PING, OpCode::Ping);
         frame::end_frame(out, start);
     });
 }

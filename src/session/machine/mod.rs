@@ -498,7 +498,7 @@ impl<T, W: Clone> Machine<T, W> {
             let needs_version_2 = batch.needs_set_watches2();
             let op = if needs_version_2 { OpCode::SetWatches2 } else { OpCode::SetWatches };
             bytes.clear();
-            frame::request(&mut bytes, op, |out| batch.encode(out, self.last_zxid));
+            frame::append_request(&mut bytes, op, |out| batch.encode(out, self.last_zxid));
             link.send(&bytes, Sent::new(Owner::SetWatches, op), None, now);
             link.replays.sent();
         });

@@ -272,7 +272,7 @@ impl<T, W: Clone> Machine<T, W> {
                     // The reply to addWatch has its error code in the body, not in the header. If
                     // the body cannot be decoded, the watch is not set.
                     OpCode::AddWatch if header.err == 0 => {
-                        reply::error_body(body).unwrap_or(Code::MarshallingError.raw())
+                        reply::decode_error_code(body).unwrap_or(Code::MarshallingError.raw())
                     }
                     _ => header.err,
                 };
@@ -374,7 +374,8 @@ impl<T, W: Clone> Machine<T, W> {
 
     fn check_refusal(&mut self, op: OpCode, code: i32, body: &[u8]) -> Result<(), Disconnect> {
         // The reply to a refused transaction has the code in its body.
-        let refusal = if op == OpCode::Multi && code == 0 { multi::refusal(body) } else { None };
+        let refusal =
+            if op == OpCode::Multi && code == 0 { multi::refusal_code(body) } else { None };
         // The session has moved or has expired; the next handshake will show which.
         match refusal.unwrap_or_else(|| Code::from_raw(code)) {
             Code::SessionMoved => Err(protocol_error("the session has moved to another server")),

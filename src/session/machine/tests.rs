@@ -180,7 +180,7 @@ impl Fixture {
     fn request(&mut self, op: OpCode, token: u32, change: Option<Change<u32>>) {
         let mut frame = Vec::new();
         // A path and the watch flag, as in a read.
-        frame::request(&mut frame, op, |out| {
+        frame::append_request(&mut frame, op, |out| {
             Writer::new(out).string("/a");
             out.push(u8::from(change.is_some()));
         });
@@ -193,7 +193,7 @@ impl Fixture {
     fn batch(&mut self, count: u32, token: u32) {
         let mut frame = Vec::new();
         for n in 0..count {
-            frame::request(&mut frame, OpCode::GetData, |out| {
+            frame::append_request(&mut frame, OpCode::GetData, |out| {
                 Writer::new(out).string(&format!("/{n}"));
                 out.push(0);
             });
@@ -211,7 +211,7 @@ impl Fixture {
     fn get_at(&mut self, path: &str, token: u32) {
         let op = OpCode::GetData;
         let mut frame = Vec::new();
-        frame::request(&mut frame, op, |out| {
+        frame::append_request(&mut frame, op, |out| {
             Writer::new(out).string(path);
             out.push(0);
         });

@@ -267,7 +267,7 @@ mod tests {
 
     fn get(path: &str) -> Vec<u8> {
         let mut get = Vec::new();
-        frame::request(&mut get, OpCode::GetData, |out| {
+        frame::append_request(&mut get, OpCode::GetData, |out| {
             Writer::new(out).string(path);
             out.push(0);
         });
@@ -281,7 +281,7 @@ mod tests {
     }
 
     fn ping(out: &mut Outgoing) {
-        out.write_raw(|out| frame::request(out, OpCode::Ping, |_| {}));
+        out.write_raw(|out| frame::append_request(out, OpCode::Ping, |_| {}));
     }
 
     #[test]
@@ -323,7 +323,7 @@ mod tests {
         let mut alone = Outgoing::default();
         let mut behind = Outgoing::default();
         let mut write = Vec::new();
-        frame::request(&mut write, OpCode::SetData, |out| {
+        frame::append_request(&mut write, OpCode::SetData, |out| {
             out.extend_from_slice(&vec![7; MAX_IDLE_CAPACITY])
         });
         behind.push(&write, 1);

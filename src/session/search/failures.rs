@@ -58,7 +58,7 @@ impl HostFailures {
         let RoundFailures { has_any, has_temporary, has_non_refusal, permanent } = &mut self.round;
         *has_any = true;
         *has_temporary |= why.failure.is_transient();
-        *has_non_refusal |= !why.failure.is_refusal();
+        *has_non_refusal |= !why.failure.is_auth_refusal();
         if !why.failure.is_transient() {
             permanent.insert(host.clone());
         } else if permanent.contains(host) {

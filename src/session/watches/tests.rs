@@ -312,7 +312,7 @@ fn removal_that_would_remove_a_persistent_watch_too_is_deferred() {
     // Ended in this client only: the server still has it.
     take(&mut table, "/a", |kind| kind == Persistent);
     let mut frame = Vec::new();
-    frame::request(&mut frame, OpCode::RemoveWatches, |_| {});
+    frame::append_request(&mut frame, OpCode::RemoveWatches, |_| {});
     table.before_send(
         &Change::Remove { path: "/a".into(), watcher_type: WatcherType::Data },
         &mut frame,

@@ -1,6 +1,6 @@
 //! Reading a whole subtree, one node after the other, in bounded memory.
 //!
-//! The nodes are read ahead of the caller, in rounds of many reads that share requests. A
+//! The nodes are read ahead of the caller, in rounds. The reads of a round are sent together. A
 //! [`WalkQueue`] holds the nodes that were found, in the order in which they are returned.
 
 mod queue;
@@ -44,8 +44,8 @@ impl Client {
     /// again. To delete it, use the reverse order.
     ///
     /// **Memory**: the walk reads up to 4,096 nodes ahead, and fewer if they are large, so that
-    /// they take about 16 MiB. It estimates their size from the nodes before, so if large nodes
-    /// follow many small ones, up to 400 of them may arrive at once. In the worst case, this
+    /// they take about 16 MiB. It estimates their size from the nodes that it has read, so if large
+    /// nodes follow many small ones, up to 400 of them may arrive at once. In the worst case, this
     /// applies to each level of the subtree. The walk also holds the names of the siblings of the
     /// current node and of each node above it.
     ///
@@ -54,12 +54,13 @@ impl Client {
     ///
     /// # Errors
     /// If this client has no permission to read a node ([`Code::NoAuth`](crate::Code::NoAuth)), or
-    /// does not accept a reply of its size ([`Error::TooLarge`]), the walk returns the error in its
-    /// place, leaves out everything below it, and continues. [`Error::at`] returns the path.
+    /// does not accept a reply of its size ([`Error::TooLarge`]), the walk returns the error
+    /// instead of that node, skips the node's subtree, and continues. [`Error::at`] returns the
+    /// path.
     ///
     /// [`Code::NoNode`](crate::Code::NoNode) is returned only for `root`. All other errors, such as
     /// [`Error::Timeout`], end the walk. If the connection is lost or the session expires, the walk
-    /// continues with the next one.
+    /// continues on the next connection or session.
     ///
     /// # Blocking
     /// Each step waits up to the call timeout. Most steps return at once.
@@ -180,7 +181,7 @@ struct Walker {
     queue: WalkQueue,
     /// The rounds in flight, the oldest first.
     in_flight: VecDeque<ReadRound>,
-    /// The deadline of the whole walk. Without one, each step has the call timeout.
+    /// The deadline of the whole walk. If `None`, each step has the call timeout.
     deadline: Option<Deadline>,
     progress: CallProgress,
 }
@@ -199,7 +200,7 @@ impl Walker {
         Self { client, queue, in_flight: VecDeque::new(), deadline: None, progress }
     }
 
-    /// Reads until the next node is known.
+    /// Sends reads and waits for their replies until the next node can be returned.
     fn read_next(&mut self) -> Result<Option<Result<WalkedNode>>> {
         let Self { client, queue, in_flight, deadline, progress } = self;
         // Each step has a new deadline, because the caller may have taken long since the last step.
@@ -213,7 +214,7 @@ impl Walker {
             while in_flight.len() < rounds {
                 let Some(number) = queue.plan_round(limit / rounds) else { break };
                 let data = call.submit_all(client, queue.planned_nodes().map(op::GetData::new))?;
-                let children = queue.planned_lists().map(op::GetChildren::new);
+                let children = queue.planned_parents().map(op::GetChildren::new);
                 let children = call.submit_all(client, children)?;
                 in_flight.push_back(ReadRound { number, data, children });
             }
@@ -266,8 +267,8 @@ impl ReplyClassifier<'_> {
             Ok(read) => return WalkReply::Read(read),
             Err(error) => error,
         };
-        // These errors say that the time is up, or that the client was built to fail instead of
-        // waiting.
+        // Never retry these errors: the deadline has passed, or the client's options say to fail
+        // instead of waiting.
         let is_final = matches!(
             error,
             Error::Timeout { .. } | Error::Busy { .. } | Error::ConnectionLoss { sent: false, .. }
@@ -291,5 +292,6 @@ impl ReplyClassifier<'_> {
     }
 }
 
-/// How many rounds are in flight, so that the server reads while the caller works.
+/// The maximum number of rounds in flight. Several rounds keep the server busy while the caller
+/// works.
 const ROUNDS_IN_FLIGHT: usize = 3;

@@ -16,7 +16,7 @@ pub(super) struct WalkedNode {
     pub(super) stat: Stat,
 }
 
-/// The rest of a walk, in the order in which it is returned.
+/// The nodes that a walk has not returned yet, in the order in which it returns them.
 ///
 /// ```text
 /// /a  found      returned next
@@ -26,47 +26,50 @@ pub(super) struct WalkedNode {
 /// ```
 ///
 /// Entries are read from the front, up to [`READ_AHEAD_NODES`] nodes ahead. The children of a node
-/// are inserted behind it, and push later entries back. So the queue holds up to that many nodes
-/// for each level of the subtree.
+/// are inserted behind it, and push later entries back. So the queue may hold [`READ_AHEAD_NODES`]
+/// nodes for each level of the subtree.
 #[derive(Debug)]
 pub(super) struct WalkQueue {
     entries: VecDeque<WalkEntry>,
     max_depth: usize,
     with_data: bool,
     /// The number of the last round of reads.
-    round: u64,
-    /// How many entries were scanned to plan that round.
-    scanned: usize,
-    /// The size in bytes of recent replies. It rises at once and falls slowly.
-    reply_len: usize,
+    last_round: u64,
+    /// How many entries at the front of the queue were scanned to plan the last round.
+    scanned_count: usize,
+    /// The expected size of a reply in bytes. A larger reply raises it at once; smaller replies
+    /// lower it slowly.
+    expected_reply_len: usize,
     /// The maximum number of reads in one round.
     max_round_reads: usize,
 }
 
 #[derive(Debug)]
 enum WalkEntry {
-    Found(Result<WalkedNode>),
-    /// A node whose data is read in the given round, or was not asked for yet.
-    Node {
+    Ready(Result<WalkedNode>),
+    /// A node whose data is still missing. `round` is `None` until the read is planned.
+    UnreadNode {
         path: String,
         depth: usize,
         round: Option<u64>,
     },
-    /// A placeholder for a node's children, whose names are read in the given round.
-    Children {
+    /// A placeholder for a node's children. `round` is `None` until the read of their names is
+    /// planned.
+    UnlistedChildren {
         path: String,
         depth: usize,
         /// The number of children in the node's stat.
-        count: usize,
-        /// Whether the node itself is returned with this reply, because its data is not read.
+        child_count: usize,
+        /// True if the walk does not read this node's data. It then returns the node when the list
+        /// of its children arrives.
         returns_node: bool,
         round: Option<u64>,
     },
-    Names {
+    ListedChildren {
         parent: String,
-        /// Sorted.
+        /// The children's names, sorted.
         names: ChildNames,
-        next: usize,
+        next_index: usize,
         /// The depth of the children.
         depth: usize,
     },
@@ -84,17 +87,23 @@ pub(super) enum WalkReply<T> {
 impl WalkQueue {
     pub(super) fn new(root: String, max_depth: usize, with_data: bool) -> Self {
         let first = if with_data {
-            WalkEntry::Node { path: root, depth: 0, round: None }
+            WalkEntry::UnreadNode { path: root, depth: 0, round: None }
         } else {
-            WalkEntry::Children { path: root, depth: 0, count: 1, returns_node: true, round: None }
+            WalkEntry::UnlistedChildren {
+                path: root,
+                depth: 0,
+                child_count: 1,
+                returns_node: true,
+                round: None,
+            }
         };
         Self {
             entries: VecDeque::from([first]),
             max_depth,
             with_data,
-            round: 0,
-            scanned: 0,
-            reply_len: INITIAL_REPLY_LEN,
+            last_round: 0,
+            scanned_count: 0,
+            expected_reply_len: INITIAL_REPLY_LEN,
             max_round_reads: if with_data { MAX_ROUND_DATA_READS } else { MAX_ROUND_READS },
         }
     }
@@ -113,10 +122,10 @@ impl WalkQueue {
         self.entries.clear();
     }
 
-    /// Returns the next node, unless something before it has to be read first.
+    /// Returns the next node, or `None` if the queue is empty or its first entry is still unread.
     pub(super) fn take(&mut self) -> Option<Result<WalkedNode>> {
         match self.entries.pop_front()? {
-            WalkEntry::Found(found) => Some(found),
+            WalkEntry::Ready(found) => Some(found),
             entry => {
                 self.entries.push_front(entry);
                 None
@@ -127,35 +136,36 @@ impl WalkQueue {
     /// Plans the next round, with at most `max_reads` reads. Returns the round's number, or `None`
     /// if all entries within the read-ahead are in flight or found.
     pub(super) fn plan_round(&mut self, max_reads: usize) -> Option<u64> {
-        let max_reads =
-            max_reads.min(MAX_ROUND_BYTES / self.reply_len.max(1)).clamp(1, self.max_round_reads);
-        self.round += 1;
-        let mut scanned = Vec::with_capacity(self.scanned);
+        let max_reads = max_reads
+            .min(MAX_ROUND_BYTES / self.expected_reply_len.max(1))
+            .clamp(1, self.max_round_reads);
+        self.last_round += 1;
+        let mut scanned = Vec::with_capacity(self.scanned_count);
         let mut planned = 0;
         let mut nodes = 0;
         let mut bytes = 0;
         while planned < max_reads && nodes < READ_AHEAD_NODES && bytes < READ_AHEAD_BYTES {
             let Some(mut entry) = self.entries.pop_front() else { break };
             match &mut entry {
-                WalkEntry::Found(found) => {
+                WalkEntry::Ready(found) => {
                     nodes += 1;
                     bytes += found.as_ref().map_or(0, |found| found.data.len());
                 }
-                WalkEntry::Node { round, .. } => {
+                WalkEntry::UnreadNode { round, .. } => {
                     nodes += 1;
-                    bytes += self.reply_len;
+                    bytes += self.expected_reply_len;
                     planned += usize::from(round.is_none());
-                    round.get_or_insert(self.round);
+                    round.get_or_insert(self.last_round);
                 }
-                WalkEntry::Children { count, round, .. } => {
-                    nodes += *count;
+                WalkEntry::UnlistedChildren { child_count, round, .. } => {
+                    nodes += *child_count;
                     planned += usize::from(round.is_none());
-                    round.get_or_insert(self.round);
+                    round.get_or_insert(self.last_round);
                 }
-                WalkEntry::Names { parent, names, next, depth } => {
-                    if let Some(name) = names.get(*next) {
-                        let child = self.child(path::join(parent, name), *depth);
-                        *next += 1;
+                WalkEntry::ListedChildren { parent, names, next_index, depth } => {
+                    if let Some(name) = names.get(*next_index) {
+                        let child = self.child_entry(path::join(parent, name), *depth);
+                        *next_index += 1;
                         self.entries.push_front(entry);
                         self.entries.push_front(child);
                     }
@@ -164,27 +174,33 @@ impl WalkQueue {
             }
             scanned.push(entry);
         }
-        self.scanned = scanned.len();
-        self.put_back(scanned);
-        if planned > 0 { Some(self.round) } else { None }
+        self.scanned_count = scanned.len();
+        self.push_all_front(scanned);
+        if planned > 0 { Some(self.last_round) } else { None }
     }
 
-    /// Returns the entry for a child that a list has named.
-    fn child(&self, path: String, depth: usize) -> WalkEntry {
+    /// Returns the entry for a child whose name was just listed.
+    fn child_entry(&self, path: String, depth: usize) -> WalkEntry {
         if self.with_data {
-            WalkEntry::Node { path, depth, round: None }
+            WalkEntry::UnreadNode { path, depth, round: None }
         } else if depth < self.max_depth {
-            WalkEntry::Children { path, depth, count: 1, returns_node: true, round: None }
+            WalkEntry::UnlistedChildren {
+                path,
+                depth,
+                child_count: 1,
+                returns_node: true,
+                round: None,
+            }
         } else {
             // There is nothing to read.
-            WalkEntry::Found(Ok(WalkedNode { path, data: Vec::new(), stat: Stat::default() }))
+            WalkEntry::Ready(Ok(WalkedNode { path, data: Vec::new(), stat: Stat::default() }))
         }
     }
 
     /// Returns the nodes whose data is read in the round that was planned last.
     pub(super) fn planned_nodes(&self) -> impl Iterator<Item = &str> {
-        self.entries.iter().take(self.scanned).filter_map(|entry| match entry {
-            WalkEntry::Node { path, round, .. } if *round == Some(self.round) => {
+        self.entries.iter().take(self.scanned_count).filter_map(|entry| match entry {
+            WalkEntry::UnreadNode { path, round, .. } if *round == Some(self.last_round) => {
                 Some(path.as_str())
             }
             _ => None,
@@ -192,17 +208,17 @@ impl WalkQueue {
     }
 
     /// Returns the nodes whose children are listed in the round that was planned last.
-    pub(super) fn planned_lists(&self) -> impl Iterator<Item = &str> {
-        self.entries.iter().take(self.scanned).filter_map(|entry| match entry {
-            WalkEntry::Children { path, round, .. } if *round == Some(self.round) => {
+    pub(super) fn planned_parents(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().take(self.scanned_count).filter_map(|entry| match entry {
+            WalkEntry::UnlistedChildren { path, round, .. } if *round == Some(self.last_round) => {
                 Some(path.as_str())
             }
             _ => None,
         })
     }
 
-    /// Takes the replies to a round, in the order of [`planned_nodes`](Self::planned_nodes) and
-    /// [`planned_lists`](Self::planned_lists).
+    /// Stores the replies to a round. They must be in the order of
+    /// [`planned_nodes`](Self::planned_nodes) and [`planned_parents`](Self::planned_parents).
     pub(super) fn apply_replies(
         &mut self,
         number: u64,
@@ -212,34 +228,36 @@ impl WalkQueue {
         let mut scanned = Vec::new();
         while data.len() + children.len() > 0 {
             match self.entries.pop_front() {
-                Some(WalkEntry::Node { path, depth, round }) if round == Some(number) => {
+                Some(WalkEntry::UnreadNode { path, depth, round }) if round == Some(number) => {
                     let answer = data.next().unwrap_or(WalkReply::Retry);
                     self.on_data(path, depth, answer, &mut scanned);
                 }
-                Some(WalkEntry::Children { path, depth, count, returns_node, round })
-                    if round == Some(number) =>
-                {
-                    match children.next() {
-                        Some(WalkReply::Read(names)) => {
-                            self.on_children(path, depth, returns_node, names, &mut scanned);
-                        }
-                        Some(WalkReply::Refused(error)) => {
-                            scanned.extend(entry_for_refusal(error, depth == 0 && returns_node));
-                        }
-                        _ => scanned.push(WalkEntry::Children {
-                            path,
-                            depth,
-                            count,
-                            returns_node,
-                            round: None,
-                        }),
+                Some(WalkEntry::UnlistedChildren {
+                    path,
+                    depth,
+                    child_count,
+                    returns_node,
+                    round,
+                }) if round == Some(number) => match children.next() {
+                    Some(WalkReply::Read(names)) => {
+                        self.on_children(path, depth, returns_node, names, &mut scanned);
                     }
-                }
+                    Some(WalkReply::Refused(error)) => {
+                        scanned.extend(entry_for_refusal(error, depth == 0 && returns_node));
+                    }
+                    _ => scanned.push(WalkEntry::UnlistedChildren {
+                        path,
+                        depth,
+                        child_count,
+                        returns_node,
+                        round: None,
+                    }),
+                },
                 Some(entry) => scanned.push(entry),
                 None => break,
             }
         }
-        self.put_back(scanned);
+        self.push_all_front(scanned);
     }
 
     fn on_data(
@@ -252,22 +270,22 @@ impl WalkQueue {
         match answer {
             WalkReply::Read((data, stat)) => {
                 self.note_reply_len(data.len());
-                let count = usize::try_from(stat.num_children).unwrap_or(0);
-                let has_children = count > 0 && depth < self.max_depth;
+                let child_count = usize::try_from(stat.num_children).unwrap_or(0);
+                let has_children = child_count > 0 && depth < self.max_depth;
                 let parent = if has_children { Some(path.clone()) } else { None };
-                scanned.push(WalkEntry::Found(Ok(WalkedNode { path, data, stat })));
+                scanned.push(WalkEntry::Ready(Ok(WalkedNode { path, data, stat })));
                 if let Some(path) = parent {
-                    scanned.push(WalkEntry::Children {
+                    scanned.push(WalkEntry::UnlistedChildren {
                         path,
                         depth,
-                        count,
+                        child_count,
                         returns_node: false,
                         round: None,
                     });
                 }
             }
             WalkReply::Refused(error) => scanned.extend(entry_for_refusal(error, depth == 0)),
-            WalkReply::Retry => scanned.push(WalkEntry::Node { path, depth, round: None }),
+            WalkReply::Retry => scanned.push(WalkEntry::UnreadNode { path, depth, round: None }),
         }
     }
 
@@ -284,27 +302,33 @@ impl WalkQueue {
         if returns_node {
             let path = path.clone();
             let found = WalkedNode { path, data: Vec::new(), stat: Stat::default() };
-            scanned.push(WalkEntry::Found(Ok(found)));
+            scanned.push(WalkEntry::Ready(Ok(found)));
         }
         if !names.is_empty() && depth < self.max_depth {
-            scanned.push(WalkEntry::Names { parent: path, names, next: 0, depth: depth + 1 });
+            scanned.push(WalkEntry::ListedChildren {
+                parent: path,
+                names,
+                next_index: 0,
+                depth: depth + 1,
+            });
         }
     }
 
     fn note_reply_len(&mut self, len: usize) {
-        self.reply_len = (len + REPLY_OVERHEAD).max(self.reply_len - self.reply_len / 8);
+        self.expected_reply_len =
+            (len + REPLY_OVERHEAD).max(self.expected_reply_len - self.expected_reply_len / 8);
     }
 
-    fn put_back(&mut self, scanned: Vec<WalkEntry>) {
+    fn push_all_front(&mut self, scanned: Vec<WalkEntry>) {
         scanned.into_iter().rev().for_each(|entry| self.entries.push_front(entry));
     }
 }
 
 /// Returns the error entry for a node that cannot be read. A deleted node gets no entry, unless it
-/// is the root, which `is_first`.
-fn entry_for_refusal(error: Error, is_first: bool) -> Option<WalkEntry> {
-    let is_gone = !is_first && error.code() == Some(Code::NoNode);
-    if is_gone { None } else { Some(WalkEntry::Found(Err(error))) }
+/// is the root of the walk.
+fn entry_for_refusal(error: Error, is_root: bool) -> Option<WalkEntry> {
+    let is_gone = !is_root && error.code() == Some(Code::NoNode);
+    if is_gone { None } else { Some(WalkEntry::Ready(Err(error))) }
 }
 
 /// How many nodes a walk reads ahead.
@@ -316,9 +340,9 @@ const READ_AHEAD_BYTES: usize = 16 * 1024 * 1024;
 /// The maximum number of reads in one round.
 const MAX_ROUND_READS: usize = 1_024;
 
-/// The maximum number of reads in one round of a walk that returns data. If large nodes follow many
-/// small nodes, each round in flight brings this many large nodes before the walk adapts. A higher
-/// limit is faster only with a distant server.
+/// The maximum number of reads in one round of a walk that returns data. It bounds memory: when the
+/// nodes suddenly get large, each round in flight returns this many of them before the walk adapts.
+/// A higher limit is faster only with a distant server.
 const MAX_ROUND_DATA_READS: usize = 128;
 
 /// The size in bytes that the replies to a round should not exceed.
@@ -327,7 +351,7 @@ const MAX_ROUND_BYTES: usize = 4 * 1024 * 1024;
 /// The expected size in bytes of a reply before the first one has arrived.
 const INITIAL_REPLY_LEN: usize = 16 * 1024;
 
-/// The size in bytes of a [`Stat`], with a short path.
+/// The bytes that a node takes besides its data: a [`Stat`] and a short path.
 const REPLY_OVERHEAD: usize = 100;
 
 #[cfg(test)]
@@ -394,7 +418,7 @@ mod tests {
             while rounds.len() < 3 {
                 let Some(number) = queue.plan_round(max_reads) else { break };
                 let nodes: Vec<_> = queue.planned_nodes().map(str::to_owned).collect();
-                let lists: Vec<_> = queue.planned_lists().map(str::to_owned).collect();
+                let lists: Vec<_> = queue.planned_parents().map(str::to_owned).collect();
                 rounds.push_back((number, nodes, lists));
             }
             let in_flight = rounds.iter().map(|(_, nodes, lists)| nodes.len() + lists.len()).sum();
@@ -414,7 +438,7 @@ mod tests {
                 .map(|path| if is_lost() { WalkReply::Retry } else { WalkReply::Read(list(path)) });
             queue.apply_replies(number, data, children);
             let held = queue.entries.iter().map(|entry| match entry {
-                WalkEntry::Found(Ok(found)) => found.data.len(),
+                WalkEntry::Ready(Ok(found)) => found.data.len(),
                 _ => 0,
             });
             most_bytes = most_bytes.max(held.sum());

@@ -2,57 +2,58 @@
 
 /// Adapts the size and the number of transactions to the server's refusals.
 ///
-/// A refused transaction is sent again without one operation, so all its bytes were wasted. The
-/// next transactions are a quarter as long, and the length doubles with each success. This keeps
-/// the total cost proportional to the number of operations, even if all are refused.
+/// After a refusal, all operations but the refused one have to be sent again. The next transactions
+/// are a quarter as long, and the length doubles with each success. This keeps the total cost
+/// proportional to the number of operations, even if all are refused.
 #[derive(Debug)]
 pub(super) struct BatchSizer {
-    operations: usize,
-    transactions: usize,
+    max_operations: usize,
+    max_in_flight: usize,
 }
 
 impl Default for BatchSizer {
     fn default() -> Self {
-        Self { operations: MAX_OPERATIONS, transactions: MIN_TRANSACTIONS }
+        Self { max_operations: MAX_OPERATIONS, max_in_flight: MIN_TRANSACTIONS }
     }
 }
 
 impl BatchSizer {
     /// Returns the maximum number of operations for the next transaction.
-    pub(super) fn operations(&self) -> usize {
-        self.operations
+    pub(super) fn max_operations(&self) -> usize {
+        self.max_operations
     }
 
     /// Returns the maximum number of transactions in flight.
-    pub(super) fn transactions(&self) -> usize {
-        self.transactions
+    pub(super) fn max_in_flight(&self) -> usize {
+        self.max_in_flight
     }
 
     /// Records that a transaction with `len` operations was applied.
     pub(super) fn note_applied(&mut self, len: usize) {
-        self.operations = self.operations.max((2 * len).min(MAX_OPERATIONS));
-        self.transactions = (self.transactions / 2).max(MIN_TRANSACTIONS);
+        self.max_operations = self.max_operations.max((2 * len).min(MAX_OPERATIONS));
+        self.max_in_flight = (self.max_in_flight / 2).max(MIN_TRANSACTIONS);
     }
 
     /// Records that a transaction with `len` operations was refused.
     pub(super) fn note_refused(&mut self, len: usize) {
-        self.operations = self.operations.min((len / 4).max(1));
-        // Single operations are being refused. Keep many in flight, or each would cost a round
-        // trip.
+        self.max_operations = self.max_operations.min((len / 4).max(1));
+        // Each transaction has only one operation now. Keep many transactions in flight, or each
+        // operation would cost a round trip.
         if len == 1 {
-            self.transactions = (self.transactions * 2).min(MAX_TRANSACTIONS);
+            self.max_in_flight = (self.max_in_flight * 2).min(MAX_TRANSACTIONS);
         }
     }
 }
 
-/// The maximum number of operations in one transaction. The server performs nothing else meanwhile,
-/// for about a millisecond.
+/// The maximum number of operations in one transaction. A transaction of this length blocks the
+/// server for about a millisecond.
 const MAX_OPERATIONS: usize = 500;
 
-/// The number of transactions in flight while they are applied: enough to keep the server busy.
+/// The number of transactions in flight while the server refuses none: enough to keep it busy.
 const MIN_TRANSACTIONS: usize = 8;
 
-/// The number of transactions in flight while each has a single operation, and is refused.
+/// The maximum number of transactions in flight. It is reached while the server keeps refusing
+/// single operations.
 const MAX_TRANSACTIONS: usize = 256;
 
 #[cfg(test)]
@@ -67,7 +68,7 @@ mod tests {
         let mut transactions = 0;
         let mut sent = 0;
         while next < count {
-            let len = sizer.operations().min(count - next);
+            let len = sizer.max_operations().min(count - next);
             transactions += 1;
             sent += len;
             match (next..next + len).position(|n| n % nth == nth - 1) {
@@ -100,9 +101,12 @@ mod tests {
     #[test]
     fn many_are_in_flight_only_while_each_is_refused_alone() {
         let mut sizer = BatchSizer::default();
-        (0..20).for_each(|_| sizer.note_refused(sizer.operations()));
-        assert_eq!((sizer.operations(), sizer.transactions()), (1, MAX_TRANSACTIONS));
-        (0..20).for_each(|_| sizer.note_applied(sizer.operations()));
-        assert_eq!((sizer.operations(), sizer.transactions()), (MAX_OPERATIONS, MIN_TRANSACTIONS));
+        (0..20).for_each(|_| sizer.note_refused(sizer.max_operations()));
+        assert_eq!((sizer.max_operations(), sizer.max_in_flight()), (1, MAX_TRANSACTIONS));
+        (0..20).for_each(|_| sizer.note_applied(sizer.max_operations()));
+        assert_eq!(
+            (sizer.max_operations(), sizer.max_in_flight()),
+            (MAX_OPERATIONS, MIN_TRANSACTIONS)
+        );
     }
 }

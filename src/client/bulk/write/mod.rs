@@ -1,8 +1,8 @@
 //! Writing many nodes with few requests.
 //!
-//! A server spends most of its time on the request, not on the node that it writes. So the
-//! operations share transactions. They still fail independently: the refusal of a transaction names
-//! the operation that was refused, and the other operations are sent again without it.
+//! A server's cost is mostly per request, not per written node. So several operations share one
+//! transaction. They still fail independently: the refusal of a transaction names the operation
+//! that was refused, and the other operations are sent again without it.
 //!
 //! ```text
 //! operations ──► transaction ──► in flight ──► applied: a result for each operation
@@ -36,10 +36,10 @@ impl Client {
     /// This is faster than single calls, because up to 500 operations share a request. Each result
     /// is the same as if the operations ran in the given order, so you can create a node and its
     /// children in one call. But after a refusal, other clients may see later operations on
-    /// unrelated nodes before earlier ones. If they must not, call this on the handle that
-    /// [`pipeline`](Self::pipeline) returns: it sends each request after the reply to the one
-    /// before. There, an operation that is lost or cannot be sent also fails all operations after
-    /// it.
+    /// unrelated nodes before earlier ones. To prevent that, call this on the handle that
+    /// [`pipeline`](Self::pipeline) returns, which waits for each reply before it sends the next
+    /// request. On that handle, if an operation is lost or cannot be sent, all later operations
+    /// fail too.
     ///
     /// ```no_run
     /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
@@ -76,7 +76,7 @@ impl Client {
     ///   ends, the server writes all their paths into one record of its log. If that exceeds
     ///   `jute.maxbuffer`, 1 MB by default, the server cannot start again (ZOOKEEPER-4306). Keep
     ///   the paths of a session well below that in total; the client logs a warning near the limit.
-    /// * A server checks each operation of a request against the usage before that request. So
+    /// * A server checks quotas against the usage before the request, for all operations in it. So
     ///   these operations can exceed a hard quota that would stop single calls.
     /// * A request has up to 256 KiB. If the servers' `jute.maxbuffer` is lower, they close the
     ///   connection, and the operations fail with [`Error::ConnectionLoss`]. Set
@@ -122,13 +122,13 @@ pub(crate) struct BulkWrite<'c, 'a, I> {
     call: &'c Call<'c>,
     ops: Enumerate<I>,
     /// Operations that were taken from `ops` and must be sent first.
-    requeued: VecDeque<IndexedOp<'a>>,
+    requeued_ops: VecDeque<IndexedOp<'a>>,
     in_flight: VecDeque<SentTransaction<'a>>,
     nodes: NodesInFlight,
     sizer: BatchSizer,
     results: VecDeque<(usize, Result<OpResult>)>,
-    /// On a pipeline: the index of the first operation that could not be sent, and the error for
-    /// all later operations.
+    /// Set once an operation of a pipeline could not be sent: its index, and the error that all
+    /// later operations get.
     pipeline_failure: Option<(usize, Error)>,
 }
 
@@ -151,7 +151,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
             client,
             call,
             ops: ops.enumerate(),
-            requeued: VecDeque::new(),
+            requeued_ops: VecDeque::new(),
             in_flight: VecDeque::new(),
             nodes: NodesInFlight::default(),
             sizer: BatchSizer::default(),
@@ -165,8 +165,8 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
         !self.in_flight.is_empty()
     }
 
-    /// Sends the next operations, at most `max_len`. Returns false if there are none, or if the
-    /// next operation has to wait for an operation in flight.
+    /// Sends up to `max_len` operations in one transaction. Returns false if there are none, or if
+    /// the next operation has to wait for an operation in flight.
     fn send_next(&mut self, max_len: usize) -> bool {
         if self.call.deadline().is_over() {
             let Some(item) = self.next_item() else { return false };
@@ -183,7 +183,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
         while items.len() < max_len {
             let Some(item) = self.next_item() else { break };
             if self.nodes.must_wait(item.node) {
-                self.requeued.push_front(item);
+                self.requeued_ops.push_front(item);
                 break;
             }
             let len = transaction.len();
@@ -194,7 +194,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
                 }
                 Ok(()) if !items.is_empty() && !fits(&transaction) => {
                     transaction.pop(len);
-                    self.requeued.push_front(item);
+                    self.requeued_ops.push_front(item);
                     break;
                 }
                 Ok(()) => items.push(item),
@@ -219,7 +219,8 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
     /// Notes that an operation could not be sent. On a pipeline, all later operations fail too.
     fn fail_pipeline_after(&mut self, index: usize, why: &Error) {
         let error = match why {
-            // The later operations are valid, so they get the error of a pipeline that has ended.
+            // `Invalid` would be wrong for the later operations. They get `ConnectionLoss`, like
+            // every request after the end of a pipeline.
             Error::Invalid { .. } => Error::ConnectionLoss { sent: false, at: self.call.at() },
             why => why.clone(),
         };
@@ -231,7 +232,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
     /// Returns the next operation that may be sent.
     fn next_item(&mut self) -> Option<IndexedOp<'a>> {
         loop {
-            let item = self.requeued.pop_front().or_else(|| {
+            let item = self.requeued_ops.pop_front().or_else(|| {
                 let (index, op) = self.ops.next()?;
                 let node = NodeKey::of(&op);
                 Some(IndexedOp { index, op, node })
@@ -281,7 +282,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
             before = index;
             self.results.push_back((items.remove(index).index, Err(error)));
         }
-        items.into_iter().rev().for_each(|item| self.requeued.push_front(item));
+        items.into_iter().rev().for_each(|item| self.requeued_ops.push_front(item));
         // The server has accepted the operations before the refused one, so send them together.
         if before > 0 {
             self.send_next(before);
@@ -291,7 +292,7 @@ impl<'c, 'a, I: Iterator<Item = TransactionOp<'a>>> BulkWrite<'c, 'a, I> {
     /// Completes each of these operations with `error`.
     fn fail(&mut self, items: Vec<IndexedOp<'a>>, error: Error) {
         let error =
-            |item: &IndexedOp<'_>| error.clone().moved_to(At::new(item.op.name(), item.op.path()));
+            |item: &IndexedOp<'_>| error.clone().with_at(At::new(item.op.name(), item.op.path()));
         self.results.extend(items.iter().map(|item| (item.index, Err(error(item)))));
     }
 }
@@ -305,11 +306,12 @@ impl<'a, I: Iterator<Item = TransactionOp<'a>>> Iterator for BulkWrite<'_, 'a, I
                 return Some(result);
             }
             let window = match self.client.scope().pipeline {
-                // Nothing may be applied before operations that have to be sent again.
+                // A pipeline keeps strict order: a second transaction in flight could overtake
+                // operations that are sent again after a refusal.
                 Some(_) => 1,
-                None => self.sizer.transactions(),
+                None => self.sizer.max_in_flight(),
             };
-            while self.in_flight.len() < window && self.send_next(self.sizer.operations()) {}
+            while self.in_flight.len() < window && self.send_next(self.sizer.max_operations()) {}
             match self.in_flight.pop_front() {
                 Some(sent) => self.receive(sent),
                 None if self.results.is_empty() => return None,

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::client::transaction::TransactionOp;
 
-/// The nodes that operations in flight write.
+/// The nodes that are being written by operations in flight.
 ///
 /// The result of two operations depends on their order if
 ///
@@ -14,15 +14,15 @@ use crate::client::transaction::TransactionOp;
 /// * they write nodes under the same parent, and one is a sequential create, whose number counts
 ///   the children created before.
 ///
-/// Such operations must not be in different transactions in flight: if the first one is refused,
-/// its remaining operations are sent again, behind the second. Within a transaction their order is
-/// certain.
+/// Two such operations must not be in flight in separate transactions. If the first transaction is
+/// refused, its remaining operations are sent again, and arrive after the second transaction.
+/// Within one transaction, the order is fixed.
 #[derive(Debug, Default)]
 pub(super) struct NodesInFlight {
     /// The number of operations in flight, by the node that they write.
-    nodes: HashMap<u64, usize>,
+    count_by_node: HashMap<u64, usize>,
     /// The number of operations in flight, by the parent of their node.
-    parents: HashMap<u64, usize>,
+    count_by_parent: HashMap<u64, usize>,
 }
 
 /// The node that an operation writes, and its parent, as hashes of their paths. If two paths have
@@ -37,11 +37,11 @@ pub(super) struct NodeKey {
 
 impl NodeKey {
     pub(super) fn of(op: &TransactionOp<'_>) -> Self {
-        Self::at(op.path(), op.is_sequential())
+        Self::of_path(op.path(), op.is_sequential())
     }
 
-    fn at(path: &str, is_sequential: bool) -> Self {
-        // The root is "" here, like the parent in "/a".
+    fn of_path(path: &str, is_sequential: bool) -> Self {
+        // The root is hashed as "", which is also what splitting "/a" gives as the parent.
         let parent = hash(path.rsplit_once('/').map_or("", |(parent, _)| parent));
         let node = if is_sequential {
             sequential_key(parent)
@@ -55,21 +55,21 @@ impl NodeKey {
 impl NodesInFlight {
     /// Whether an operation has to wait for an operation in flight.
     pub(super) fn must_wait(&self, NodeKey { node, parent }: NodeKey) -> bool {
-        self.nodes.contains_key(&node)
-            || self.nodes.contains_key(&parent)
-            || self.parents.contains_key(&node)
-            || self.nodes.contains_key(&sequential_key(parent))
-            || (node == sequential_key(parent) && self.parents.contains_key(&parent))
+        self.count_by_node.contains_key(&node)
+            || self.count_by_node.contains_key(&parent)
+            || self.count_by_parent.contains_key(&node)
+            || self.count_by_node.contains_key(&sequential_key(parent))
+            || (node == sequential_key(parent) && self.count_by_parent.contains_key(&parent))
     }
 
     pub(super) fn add(&mut self, NodeKey { node, parent }: NodeKey) {
-        *self.nodes.entry(node).or_default() += 1;
-        *self.parents.entry(parent).or_default() += 1;
+        *self.count_by_node.entry(node).or_default() += 1;
+        *self.count_by_parent.entry(parent).or_default() += 1;
     }
 
     pub(super) fn remove(&mut self, NodeKey { node, parent }: NodeKey) {
-        decrement(&mut self.nodes, node);
-        decrement(&mut self.parents, parent);
+        decrement(&mut self.count_by_node, node);
+        decrement(&mut self.count_by_parent, parent);
     }
 }
 
@@ -100,7 +100,7 @@ mod tests {
     /// Whether the second operation has to wait for the first.
     fn waits(first: (&str, bool), second: (&str, bool)) -> bool {
         let mut nodes = NodesInFlight::default();
-        let at = |(path, is_sequential)| NodeKey::at(path, is_sequential);
+        let at = |(path, is_sequential)| NodeKey::of_path(path, is_sequential);
         nodes.add(at(("/elsewhere/x", false)));
         nodes.add(at(first));
         nodes.add(at(first));

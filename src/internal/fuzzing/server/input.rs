@@ -1,7 +1,7 @@
 //! Creates the bytes of a client. Most requests are valid, so that the damaged requests reach a
 //! server with sessions, nodes and watches.
 
-use super::super::script::Script;
+use super::super::script::FuzzInput;
 use crate::proto::frame::{begin_frame, end_frame};
 use crate::proto::jute::Writer;
 
@@ -84,7 +84,7 @@ const FOUR_LETTER_WORDS: &[&[u8; 4]] = &[
 
 /// Returns a request, or a handshake if there is no session. The result may be damaged, or replaced
 /// by other bytes.
-pub(super) fn bytes(script: &mut Script<'_>, has_session: bool) -> Vec<u8> {
+pub(super) fn bytes(script: &mut FuzzInput<'_>, has_session: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let start = begin_frame(&mut out);
     let w = &mut Writer::new(&mut out);
@@ -126,7 +126,7 @@ fn overwrite(out: &mut [u8], at: usize, bytes: &[u8]) {
     out.iter_mut().skip(at).zip(bytes).for_each(|(old, new)| *old = *new);
 }
 
-fn field(kind: Field, script: &mut Script<'_>, w: &mut Writer<'_>) {
+fn field(kind: Field, script: &mut FuzzInput<'_>, w: &mut Writer<'_>) {
     match kind {
         Path => w.string(script.pick(PATHS)),
         Paths => {

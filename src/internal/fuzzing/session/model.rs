@@ -16,18 +16,18 @@ pub(super) struct RequestToken(u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BatchRequest {
     token: RequestToken,
-    at: u32,
+    index: u32,
 }
 
 impl BatchRequest {
     /// Returns a path that no other request has.
     pub(super) fn path(self) -> String {
-        format!("{BATCH_PATH_PREFIX}{}/{}", self.token.0, self.at)
+        format!("{BATCH_PATH_PREFIX}{}/{}", self.token.0, self.index)
     }
 
     pub(super) fn of_path(path: &str) -> Option<Self> {
-        let (token, at) = path.strip_prefix(BATCH_PATH_PREFIX)?.split_once('/')?;
-        Some(Self { token: RequestToken(token.parse().ok()?), at: at.parse().ok()? })
+        let (token, index) = path.strip_prefix(BATCH_PATH_PREFIX)?.split_once('/')?;
+        Some(Self { token: RequestToken(token.parse().ok()?), index: index.parse().ok()? })
     }
 }
 
@@ -55,7 +55,7 @@ enum ExpectedOutcome {
     Answer,
     /// A batch with this number of requests.
     Answers(u32),
-    /// Credentials, which survive connections and sessions.
+    /// The reply to credentials. It may arrive on a later connection, or in a later session.
     Acknowledgement,
 }
 
@@ -67,13 +67,13 @@ pub(super) struct Model {
     /// The replies of the current server to requests in batches.
     responses: BTreeMap<BatchRequest, (RecordedReply, Arrival)>,
     /// Whether the current server sent messages that were not recorded.
-    pub(super) forged: bool,
-    /// The watches that may still have events, and whether the reply that set them has arrived.
+    pub(super) has_forged_reply: bool,
+    /// The watches that have not ended. The value is true once the server has confirmed the watch.
     watches: HashMap<WatchId, bool>,
-    tokens: u32,
-    ids: u64,
-    published: Option<SessionState>,
-    announced: Option<SessionState>,
+    request_count: u32,
+    last_watch_id: u64,
+    published_state: Option<SessionState>,
+    announced_state: Option<SessionState>,
 }
 
 impl Model {
@@ -84,17 +84,17 @@ impl Model {
     /// Returns a batch of `count` requests.
     pub(super) fn new_batch(&mut self, count: u32) -> (RequestToken, Vec<BatchRequest>) {
         let token = self.expect(ExpectedOutcome::Answers(count));
-        (token, (0..count).map(|at| BatchRequest { token, at }).collect())
+        (token, (0..count).map(|index| BatchRequest { token, index }).collect())
     }
 
-    /// Records the only reply of a server to this request.
+    /// Records the server's reply to this request. A server replies to each request only once.
     pub(super) fn record(&mut self, member: BatchRequest, response: RecordedReply, in_order: bool) {
         let arrival = if in_order { Arrival::Possible } else { Arrival::OutOfOrder };
         assert_eq!(self.responses.insert(member, (response, arrival)), None, "{member:?}");
     }
 
     /// Records that all replies so far have arrived.
-    pub(super) fn all_arrived(&mut self) {
+    pub(super) fn mark_all_arrived(&mut self) {
         for (_, arrival) in
             self.responses.values_mut().filter(|(_, arrival)| *arrival == Arrival::Possible)
         {
@@ -103,9 +103,9 @@ impl Model {
     }
 
     /// Forgets the replies of the previous server.
-    pub(super) fn new_server(&mut self) {
+    pub(super) fn reset_for_new_server(&mut self) {
         self.responses.clear();
-        self.forged = false;
+        self.has_forged_reply = false;
     }
 
     pub(super) fn new_auth(&mut self) -> RequestToken {
@@ -113,15 +113,15 @@ impl Model {
     }
 
     fn expect(&mut self, what: ExpectedOutcome) -> RequestToken {
-        self.tokens += 1;
-        self.expected.insert(RequestToken(self.tokens), what);
-        RequestToken(self.tokens)
+        self.request_count += 1;
+        self.expected.insert(RequestToken(self.request_count), what);
+        RequestToken(self.request_count)
     }
 
     pub(super) fn new_watch(&mut self) -> WatchId {
-        self.ids += 1;
-        self.watches.insert(WatchId(self.ids), false);
-        WatchId(self.ids)
+        self.last_watch_id += 1;
+        self.watches.insert(WatchId(self.last_watch_id), false);
+        WatchId(self.last_watch_id)
     }
 
     /// Returns the number of outstanding outcomes, to estimate the memory that they take.
@@ -132,17 +132,16 @@ impl Model {
         self.expected.values().map(each).sum::<usize>() + self.watches.len()
     }
 
-    pub(super) fn armed(&self) -> usize {
+    pub(super) fn confirmed_watch_count(&self) -> usize {
         self.watches.values().filter(|armed| **armed).count()
     }
 
     /// Returns the state that all threads read.
     pub(super) fn state(&self) -> SessionState {
-        self.published.unwrap_or(SessionState::Connecting)
+        self.published_state.unwrap_or(SessionState::Connecting)
     }
 
-    /// Whether the effects that have not been carried out include a reply, or a batch is being
-    /// answered.
+    /// Whether a reply is among the pending effects, or a batch is still outstanding.
     pub(super) fn has_reply(&self) -> bool {
         let in_batch =
             self.expected.values().any(|expected| matches!(expected, ExpectedOutcome::Answers(_)));
@@ -238,30 +237,30 @@ impl Model {
                 }
                 Effect::Publish(next) => {
                     assert!(self.state().may_become(next), "{:?} to {next:?}", self.state());
-                    self.published = Some(next);
+                    self.published_state = Some(next);
                 }
                 Effect::Announce(state) => {
                     assert_eq!(state, self.state());
-                    assert_ne!(self.announced, Some(state), "announced twice");
-                    self.announced = Some(state);
+                    assert_ne!(self.announced_state, Some(state), "announced twice");
+                    self.announced_state = Some(state);
                 }
                 Effect::ManyEphemerals { .. } => {}
             }
         }
-        assert_eq!(self.announced, self.published, "published and not announced");
+        assert_eq!(self.announced_state, self.published_state, "published and not announced");
     }
 
     /// Checks that each request of a batch got the server's reply. Returns whether any request was
     /// lost.
     fn check_answers(&self, token: RequestToken, count: u32, answers: &BatchReplies) -> bool {
         let mut lost = None;
-        for (at, ended) in (0..count).zip(answers.each()) {
-            let member = BatchRequest { token, at };
+        for (index, ended) in (0..count).zip(answers.each()) {
+            let member = BatchRequest { token, index };
             let response = self.responses.get(&member);
             match ended {
                 BatchOutcome::Failed(Failure::TooLarge { .. }) => {
                     assert!(
-                        self.forged
+                        self.has_forged_reply
                             || response
                                 .is_some_and(|(response, _)| *response == RecordedReply::TooLarge)
                     );
@@ -271,11 +270,14 @@ impl Model {
                     assert!(lost.is_none_or(|lost| lost == failure), "{lost:?}, {failure:?}");
                     lost = Some(failure);
                     let arrival = response.is_some_and(|(_, arrival)| *arrival == Arrival::Certain);
-                    assert!(self.forged || !arrival, "{member:?} had an answer: {response:?}");
+                    assert!(
+                        self.has_forged_reply || !arrival,
+                        "{member:?} had an answer: {response:?}"
+                    );
                     continue;
                 }
                 BatchOutcome::Reply { code, zxid, body } => {
-                    let body = body.as_written();
+                    let body = body.as_received();
                     let same = response.is_some_and(|(response, _)| match response {
                         RecordedReply::TooLarge => false,
                         RecordedReply::Reply { code: c, zxid: z, body: b } => {
@@ -285,7 +287,10 @@ impl Model {
                                 && (**b == *body || code != 0 && body.is_empty())
                         }
                     });
-                    assert!(self.forged || same, "{member:?}: {code} {body:?}, said {response:?}");
+                    assert!(
+                        self.has_forged_reply || same,
+                        "{member:?}: {code} {body:?}, said {response:?}"
+                    );
                 }
             }
             assert_eq!(lost, None, "{member:?} was answered behind one that was lost");
@@ -293,7 +298,8 @@ impl Model {
         lost.is_some()
     }
 
-    /// Checks that a caller that learns of a loss does not read a connected state afterwards.
+    /// Checks that the published state matches `failure`. For example, a caller that gets
+    /// `ConnectionLoss` must not see a connected state afterwards.
     fn check_failure(&self, failure: Failure) {
         let state = self.state();
         match failure {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::model::{BatchRequest, RecordedReply};
 use super::{ERROR_CODES, EVENT_KINDS, PATHS};
-use crate::fuzzing::script::Script;
+use crate::fuzzing::script::FuzzInput;
 use crate::proto::code::Code;
 use crate::proto::connect::ConnectResponse;
 use crate::proto::event::WatcherEvent;
@@ -20,19 +20,19 @@ use crate::session::link::next_xid;
 #[derive(Debug)]
 pub(super) struct HostileServer {
     /// The start of an incomplete frame.
-    partial: Vec<u8>,
+    partial_frame: Vec<u8>,
     has_handshake: bool,
     has_replied: bool,
-    closing: bool,
+    is_closing: bool,
     /// The number of pings and credentials that have not been answered.
-    pings: usize,
-    auths: usize,
+    ping_count: usize,
+    auth_count: usize,
     /// Whether this server has sent only valid messages. If so, the client must not close the
     /// connection.
     pub(super) is_valid: bool,
     /// Whether it has answered a request that was not sent. The client might send exactly that
     /// request next.
-    pub(super) forged: bool,
+    pub(super) has_forged_reply: bool,
     next_xid: i32,
     unanswered: VecDeque<PendingRequest>,
     /// The replies to batch requests that the model has not recorded yet, and whether each was in
@@ -46,21 +46,21 @@ struct PendingRequest {
     xid: i32,
     /// Set if the request belongs to a batch.
     member: Option<BatchRequest>,
-    /// For merged reads, the batch request of each read, if it belongs to a batch.
+    /// One entry for each merged read: its batch request, or `None` if it is not part of a batch.
     reads: Vec<Option<BatchRequest>>,
 }
 
 impl HostileServer {
     pub(super) fn new(first_xid: i32) -> Self {
         Self {
-            partial: Vec::new(),
+            partial_frame: Vec::new(),
             has_handshake: false,
             has_replied: false,
-            closing: false,
-            pings: 0,
-            auths: 0,
+            is_closing: false,
+            ping_count: 0,
+            auth_count: 0,
             is_valid: true,
-            forged: false,
+            has_forged_reply: false,
             next_xid: first_xid,
             unanswered: VecDeque::new(),
             responses: Vec::new(),
@@ -70,9 +70,9 @@ impl HostileServer {
 
     /// Receives the client's messages: a ConnectRequest, then requests with consecutive xids.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
-        self.partial.extend_from_slice(bytes);
-        let partial = std::mem::take(&mut self.partial);
-        let mut reader = Reader::new(&partial);
+        self.partial_frame.extend_from_slice(bytes);
+        let partial_frame = std::mem::take(&mut self.partial_frame);
+        let mut reader = Reader::new(&partial_frame);
         loop {
             let before = reader.clone();
             match reader.buffer() {
@@ -99,7 +99,7 @@ impl HostileServer {
                 Ok(None) => unreachable!("we sent a length of -1"),
                 // The rest has not arrived yet.
                 Err(_) => {
-                    self.partial = before.rest().to_vec();
+                    self.partial_frame = before.rest().to_vec();
                     return;
                 }
             }
@@ -116,27 +116,27 @@ impl HostileServer {
         match xid {
             XID_PING => {
                 assert_eq!(op, Some(OpCode::Ping));
-                self.pings += 1;
+                self.ping_count += 1;
             }
             XID_AUTH => {
                 assert_eq!(op, Some(OpCode::Auth));
-                self.auths += 1;
+                self.auth_count += 1;
             }
             _ => {
                 assert!(op.is_some(), "an operation that no server knows");
-                assert!(!self.closing, "{op:?} after the end of the session");
+                assert!(!self.is_closing, "{op:?} after the end of the session");
                 assert_eq!(xid, self.next_xid);
                 // Merged reads have consecutive xids.
                 for _ in 0..reads.len().max(1) {
                     self.next_xid = next_xid(self.next_xid);
                 }
-                self.closing = op == Some(OpCode::CloseSession);
+                self.is_closing = op == Some(OpCode::CloseSession);
                 self.unanswered.push_back(PendingRequest { xid, member, reads });
             }
         }
     }
 
-    pub(super) fn handshake(&mut self, script: &mut Script<'_>, requested_id: i64) -> Vec<u8> {
+    pub(super) fn handshake(&mut self, script: &mut FuzzInput<'_>, requested_id: i64) -> Vec<u8> {
         let timeout_ms = script.pick(&[10_000, 3_000, 1, 0, -1, i32::MAX]);
         let read_only = script.pick(&[Some(false), None, Some(true)]);
         let session_id = match requested_id {
@@ -151,14 +151,14 @@ impl HostileServer {
     }
 
     /// Answers the oldest request, a later request, or a request that was never sent.
-    pub(super) fn answer(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
+    pub(super) fn answer(&mut self, script: &mut FuzzInput<'_>, max_reply: usize) -> Vec<u8> {
         // The first request may have arrived together with the handshake.
         self.is_valid &= self.has_replied;
         let err = script.pick(&ERROR_CODES);
         let index = script.byte();
         let index = if index < 128 { 0 } else { usize::from(index - 128) % 4 };
         let received = self.unanswered.remove(index);
-        self.forged |= received.is_none();
+        self.has_forged_reply |= received.is_none();
         let xid = received.as_ref().map_or(self.next_xid, |received| received.xid);
         if let Some(PendingRequest { reads, .. }) =
             received.as_ref().filter(|received| !received.reads.is_empty())
@@ -168,7 +168,7 @@ impl HostileServer {
             return self.answer_merged(script, xid, reads, err, max_reply);
         }
         let len = usize::from(script.byte() % 64);
-        let zxid = self.zxid(script);
+        let zxid = self.pick_zxid(script);
         let body = script.bytes(len);
         match received.as_ref().and_then(|received| received.member) {
             Some(member) => {
@@ -176,8 +176,8 @@ impl HostileServer {
                 let response = RecordedReply::Reply { code: err, zxid, body: body.to_vec() };
                 self.responses.push((member, response, index == 0));
             }
-            // A refusal of the watches, or a body that reports a moved session. There is no need to
-            // distinguish them.
+            // An error or a body might make the client disconnect: it could refuse the restored
+            // watches, or report a moved session. So only an empty success counts as valid.
             None => self.is_valid &= received.is_some() && index == 0 && err == 0 && len == 0,
         }
         reply(ReplyHeader { xid, zxid, err }, body)
@@ -186,13 +186,13 @@ impl HostileServer {
     /// Answers merged reads one by one, or refuses them all.
     fn answer_merged(
         &mut self,
-        script: &mut Script<'_>,
+        script: &mut FuzzInput<'_>,
         xid: i32,
         reads: &[Option<BatchRequest>],
         err: i32,
         max_reply: usize,
     ) -> Vec<u8> {
-        let zxid = self.zxid(script);
+        let zxid = self.pick_zxid(script);
         let in_order = self.unanswered.front().is_none_or(|next| next.xid != xid) && err == 0;
         let mut body = Vec::new();
         for member in reads {
@@ -224,39 +224,43 @@ impl HostileServer {
                 self.responses.push((*member, response, in_order));
             }
         }
-        body.extend_from_slice(multi::EMPTY);
+        body.extend_from_slice(multi::END_MARKER);
         reply(ReplyHeader { xid, zxid, err }, if err == 0 { &body } else { &[] })
     }
 
-    pub(super) fn notification(&mut self, script: &mut Script<'_>) -> Vec<u8> {
+    pub(super) fn notification(&mut self, script: &mut FuzzInput<'_>) -> Vec<u8> {
         self.is_valid &= self.has_replied;
         let path = script.pick(&PATHS).into();
         let mut body = Vec::new();
         let event = WatcherEvent { kind: script.pick(&EVENT_KINDS), state: 3, path };
         event.encode(&mut Writer::new(&mut body));
-        reply(ReplyHeader { xid: XID_NOTIFICATION, zxid: self.zxid(script), err: 0 }, &body)
+        reply(ReplyHeader { xid: XID_NOTIFICATION, zxid: self.pick_zxid(script), err: 0 }, &body)
     }
 
     /// Returns the reply to a ping or to credentials.
-    pub(super) fn ping_or_auth_reply(&mut self, script: &mut Script<'_>) -> Vec<u8> {
+    pub(super) fn ping_or_auth_reply(&mut self, script: &mut FuzzInput<'_>) -> Vec<u8> {
         let xid = script.pick(&[XID_PING, XID_AUTH]);
         let err = if xid == XID_AUTH { script.pick(&ERROR_CODES) } else { 0 };
-        let received = if xid == XID_PING { &mut self.pings } else { &mut self.auths };
+        let received = if xid == XID_PING { &mut self.ping_count } else { &mut self.auth_count };
         self.is_valid &= self.has_replied && *received > 0;
         *received = received.saturating_sub(1);
-        reply(ReplyHeader { xid, zxid: self.zxid(script), err }, &[])
+        reply(ReplyHeader { xid, zxid: self.pick_zxid(script), err }, &[])
     }
 
     /// Returns the start of a frame over the limit, and as much of the rest as the script contains.
-    pub(super) fn too_large(&mut self, script: &mut Script<'_>, max_reply: usize) -> Vec<u8> {
+    pub(super) fn oversized_frame(
+        &mut self,
+        script: &mut FuzzInput<'_>,
+        max_reply: usize,
+    ) -> Vec<u8> {
         let len = script.pick(&[101, 1_000, (1 << 20) + 1, i32::MAX]);
         let err = script.pick(&ERROR_CODES);
         let received = self.unanswered.pop_front();
-        self.forged |= received.is_none();
+        self.has_forged_reply |= received.is_none();
         let xid = received
             .as_ref()
             .map_or_else(|| script.pick(&[-1, -2, -4, 1]), |received| received.xid);
-        let zxid = self.zxid(script);
+        let zxid = self.pick_zxid(script);
         let mut out = len.to_be_bytes().to_vec();
         ReplyHeader { xid, zxid, err }.encode(&mut Writer::new(&mut out));
         let sent = usize::try_from(len).unwrap_or(0).min(1_000);
@@ -265,7 +269,8 @@ impl HostileServer {
         let whole = out.len() == 4 + usize::try_from(len).unwrap_or(usize::MAX);
         // Merged reads have a higher size limit. The client may accept the frame, and then finds no
         // result in it.
-        self.forged |= received.as_ref().is_some_and(|received| !received.reads.is_empty());
+        self.has_forged_reply |=
+            received.as_ref().is_some_and(|received| !received.reads.is_empty());
         let member = received.as_ref().and_then(|received| received.member);
         self.is_valid &= member.is_some() && whole && is_request_error(err);
         if let Some(member) = member {
@@ -280,7 +285,7 @@ impl HostileServer {
     }
 
     /// Returns the last zxid, a larger zxid, or -1.
-    fn zxid(&mut self, script: &mut Script<'_>) -> i64 {
+    fn pick_zxid(&mut self, script: &mut FuzzInput<'_>) -> i64 {
         match script.byte() % 4 {
             0 => -1,
             step => {
@@ -296,7 +301,7 @@ fn is_request_error(code: i32) -> bool {
     !matches!(Code::from_raw(code), Code::SessionExpired | Code::SessionMoved)
 }
 
-/// Returns the whole frame whose content of `len` bytes comes next.
+/// Returns the next frame of `reader`: its length field, and `len` bytes of content.
 fn frame_of<'a>(reader: &Reader<'a>, len: usize) -> &'a [u8] {
     reader.rest().get(..4 + len).unwrap_or_default()
 }

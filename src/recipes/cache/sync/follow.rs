@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::one_shot_watches::OneShotWatches;
 use super::persistent_watch::PersistentWatch;
 use super::{RootAccess, Tree, TreeSync};
-use crate::client::rules::reread::{Coverage, Reread, RereadReason};
+use crate::client::rules::reread::{Reread, RereadReason, WatchCoverage};
 use crate::client::session::Session;
 use crate::client::task::{Polled, Suspend, Turn};
 use crate::client::watch::Watch;
@@ -168,7 +168,11 @@ impl TreeWatches {
             Self::Persistent(_) => current,
         };
         let reports_reconnects = matches!(self, Self::Persistent(_));
-        Reread::after_read(Coverage::Tree { nodes, reports_reconnects }, connection, Instant::now())
+        Reread::after_read(
+            WatchCoverage::Tree { nodes, reports_reconnects },
+            connection,
+            Instant::now(),
+        )
     }
 
     fn compare_all(&mut self, sync: &TreeSync) {

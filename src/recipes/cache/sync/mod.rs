@@ -140,14 +140,14 @@ impl SyncTask {
                     }
                 }
                 SyncPhase::CatchUp(session, request) => {
-                    request.catch_up(turn, session)??;
+                    request.sync_if_possible(turn, session)??;
                     if let Some(zxid) = latest_zxid(session) {
                         sync.tree.change(|tree| tree.note_server_zxid(zxid));
                     }
                     SyncPhase::ChooseWatches(session.clone())
                 }
                 SyncPhase::ChooseWatches(session) => {
-                    if session.knows(ServerFeature::PersistentWatches) {
+                    if session.may_use_feature(ServerFeature::PersistentWatches) {
                         SyncPhase::AddWatch(session.clone(), TaskRequest::default())
                     } else {
                         SyncPhase::Follow(Box::new(Follower::one_shot(sync, session, turn)))
@@ -200,7 +200,7 @@ impl TreeSync {
 
     /// Returns the delay before the task begins again, or `error` if that ends it.
     fn delay_after(&self, error: Error) -> Result<Duration> {
-        if self.client.scope().is_renewed_after(&error) {
+        if self.client.scope().survives_expiry(&error) {
             return Ok(Duration::ZERO);
         }
         // Keep trying after `NoAuth`: the ACL may be corrected, and nobody else would restart the

@@ -100,7 +100,7 @@ impl<T> ReadResult<T> {
 impl OneShotWatches {
     pub(super) fn new(session: &Session, turn: &Turn<'_>) -> Self {
         let watch_queue = WatchQueue::new();
-        turn.follow(watch_queue.events());
+        turn.wake_on_events(watch_queue.events());
         Self {
             watch_queue,
             chroot: session.scope().chroot.clone(),
@@ -115,7 +115,7 @@ impl OneShotWatches {
     /// Returns the next event, and forgets the watch that has fired.
     pub(super) fn try_recv(&mut self) -> Option<WatchedEvent> {
         let mut event = self.watch_queue.try_recv()?;
-        event.path = self.chroot.up(event.path);
+        event.path = self.chroot.to_client_path(event.path);
         if let Some(armed) = self.armed.get_mut(&event.path) {
             match event.kind {
                 EventKind::ChildrenChanged => armed.children = None,
@@ -268,12 +268,12 @@ impl OneShotWatches {
         let path = &*visit.path;
         if armed.is_none_or(|armed| armed.data.is_none()) {
             let read = |watcher| op::GetData::new(path.to_owned()).watcher(watcher);
-            let data = call.submit_queued(session, &self.watch_queue, read)?;
+            let data = call.submit_with_watch_queue(session, &self.watch_queue, read)?;
             visit.data = Some(data);
         }
         if sync.may_match_below(path) && armed.is_none_or(|armed| armed.children.is_none()) {
             let list = |watcher| op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher);
-            let names = call.submit_queued(session, &self.watch_queue, list)?;
+            let names = call.submit_with_watch_queue(session, &self.watch_queue, list)?;
             visit.children = Some(names);
         }
         Ok(visit)
@@ -291,7 +291,7 @@ impl OneShotWatches {
                 turn.throttle()?;
                 let exists = |watcher| op::Exists::new(sync.root.to_string()).watcher(watcher);
                 self.pass.root =
-                    Some(turn.call.submit_queued(session, &self.watch_queue, exists)?);
+                    Some(turn.call.submit_with_watch_queue(session, &self.watch_queue, exists)?);
                 continue;
             };
             turn.await_reply(pending)?;

@@ -224,7 +224,7 @@ impl Tree {
         find: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<Result<T>> {
         let found = find(self).map(Ok);
-        found.or_else(|| self.ended.clone().map(|error| Err(error.moved_to(call.at()))))
+        found.or_else(|| self.ended.clone().map(|error| Err(error.with_at(call.at()))))
     }
 
     /// Returns the last connection whose events were read, unless an announced change is unread.
@@ -258,7 +258,7 @@ impl Waitable<Tree> {
         target.client.check_fork(op, &target.path)?;
         let mut tree = self.lock();
         match (find(&mut tree), &tree.ended) {
-            (None, Some(error)) => Err(error.clone().moved_to(At::new(op, &*target.path))),
+            (None, Some(error)) => Err(error.clone().with_at(At::new(op, &*target.path))),
             (found, _) => Ok(found),
         }
     }

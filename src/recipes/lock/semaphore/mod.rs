@@ -314,7 +314,7 @@ impl Semaphore {
         {
             self.ensure_node_with_max(call)?;
         }
-        if call.only_tries() {
+        if call.is_try_only() {
             self.check_free(count, call)?;
         }
         let mut leases = self.lock().while_held(call, |lock| {
@@ -346,7 +346,7 @@ impl Semaphore {
     fn check_free(&self, count: u32, call: &Call<'_>) -> Result<()> {
         let usage = call.in_a_session(&self.target.client, |session| {
             let read = || self.read_usage(session, UsageRead::List, call);
-            call.find(session, |usage| usage.has_free(count), read)
+            call.read_with_sync_fallback(session, |usage| usage.has_free(count), read)
         })?;
         if usage.has_free(count) { Ok(()) } else { call.check_may_wait() }
     }
@@ -354,7 +354,7 @@ impl Semaphore {
     fn wait_for_free_leases(&self, count: u32, client: &Client, call: &Call<'_>) -> Result<()> {
         // The first read sets no watches, because usually enough leases are free.
         let is_list_cheap = self.limit.own <= MAX_LISTED_LEASES;
-        let first_read = if is_list_cheap || call.only_tries() {
+        let first_read = if is_list_cheap || call.is_try_only() {
             UsageRead::List
         } else {
             UsageRead::CountChildren

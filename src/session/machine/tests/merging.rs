@@ -20,7 +20,7 @@ impl Fixture {
         let mut fixture = Self::with(Options { first_xid: i32::MAX, ..options });
         fixture.machine.merge_reads(true);
         fixture.serve();
-        fixture.reply(i32::MAX, 1, 0, multi::EMPTY).unwrap();
+        fixture.reply(i32::MAX, 1, 0, multi::END_MARKER).unwrap();
         fixture.observed();
         fixture
     }
@@ -49,7 +49,7 @@ fn results(codes: &[i32]) -> Vec<u8> {
             w.i32(*code);
         }
     }
-    body.extend_from_slice(multi::EMPTY);
+    body.extend_from_slice(multi::END_MARKER);
     body
 }
 
@@ -367,14 +367,14 @@ fn too_large_answer_fails_its_own_read_only() {
     fixture.wrote();
     fixture.observed();
     let mut body = results(&[0, 0]);
-    body.truncate(body.len() - multi::EMPTY.len());
+    body.truncate(body.len() - multi::END_MARKER.len());
     let mut w = Writer::new(&mut body);
     w.i32(OpCode::GetData.raw());
     w.bool(false);
     w.i32(0);
     w.buffer(Some(&[7; 150]));
     Stat::default().encode(&mut w);
-    body.extend_from_slice(multi::EMPTY);
+    body.extend_from_slice(multi::END_MARKER);
     fixture.reply(1, 1, 0, &body).unwrap();
     let too_large = Failure::TooLarge { len: 238, limit: 200 };
     assert_eq!(
@@ -429,7 +429,7 @@ fn multi_read_probe_is_open_only_between_the_handshake_and_its_answer() {
     assert!(fixture.machine.awaits_handshake() && !fixture.machine.awaits_multi_read());
     fixture.grant(7, 6_000, false).unwrap();
     assert!(!fixture.machine.awaits_handshake() && fixture.machine.awaits_multi_read());
-    fixture.reply(1, 1, 0, multi::EMPTY).unwrap();
+    fixture.reply(1, 1, 0, multi::END_MARKER).unwrap();
     assert!(!fixture.machine.awaits_multi_read());
 }
 
@@ -550,7 +550,7 @@ impl Model {
                         Writer::new(&mut results).i32(code);
                     }
                 }
-                results.extend_from_slice(multi::EMPTY);
+                results.extend_from_slice(multi::END_MARKER);
             } else {
                 let path = reader.string().unwrap();
                 if op == OpCode::SetData.raw() {
@@ -615,7 +615,7 @@ proptest! {
                     panic!("{effect:?}");
                 };
                 let version = reply.body.read(|body| {
-                    Ok(reply::data(body).ok().map(|(data, _)| data.unwrap().to_vec()))
+                    Ok(reply::decode_data(body).ok().map(|(data, _)| data.unwrap().to_vec()))
                 });
                 given.push((token, version.unwrap()));
             }
@@ -633,7 +633,7 @@ proptest! {
                     expected.push(sets.get(&node).map(|n| n.to_be_bytes().to_vec()));
                     let op = if is_set { OpCode::SetData } else { OpCode::GetData };
                     let mut frame = Vec::new();
-                    frame::request(&mut frame, op, |out| {
+                    frame::append_request(&mut frame, op, |out| {
                         Writer::new(out).string(&format!("/{node}"));
                         out.push(0);
                     });

@@ -448,7 +448,7 @@ fn persistent_watch_that_was_not_sent_is_requested_anew() {
     fixture.arm(OpCode::AddWatch, WatchKind::Persistent, "/a", 6);
     fixture.machine.disconnected(&mut fixture.effects);
     let mut alone = Vec::new();
-    frame::request(&mut alone, OpCode::AddWatch, |out| {
+    frame::append_request(&mut alone, OpCode::AddWatch, |out| {
         AddWatchRequest { path: "/a", mode: 0 }.encode(&mut Writer::new(out));
     });
     assert!(fixture.observed().contains(&Observed::Unsent(6, alone)));

@@ -294,7 +294,7 @@ impl Client {
                 (OpCode::RemoveWatches, path, watcher_type.raw())
             }
         };
-        frame::request(&mut frame, op, |out| {
+        frame::append_request(&mut frame, op, |out| {
             Writer::new(out).string(path);
             out.push(u8::try_from(last).unwrap());
         });
@@ -308,7 +308,7 @@ impl Client {
         }
         if let Disarm::Remove(watcher_type) = disarm {
             let mut frame = Vec::new();
-            frame::request(&mut frame, OpCode::RemoveWatches, |out| {
+            frame::append_request(&mut frame, OpCode::RemoveWatches, |out| {
                 Writer::new(out).string(path);
                 out.push(u8::try_from(watcher_type.raw()).unwrap());
             });
