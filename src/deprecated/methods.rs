@@ -66,7 +66,8 @@ macro_rules! join_timeout {
         impl $party {
             #[deprecated = "use `join`, which waits up to the client's call timeout"]
             pub fn join_timeout(&self, timeout: Duration) -> Result<Membership> {
-                self.node().keep_timeout(timeout).map(Membership).map_err(to_legacy_timeout)
+                let node = self.new_member_node();
+                node.keep_timeout(timeout).map(Membership).map_err(to_legacy_timeout)
             }
         }
     )*};

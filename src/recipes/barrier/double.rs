@@ -43,7 +43,7 @@ use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, watch_other};
+use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, watch_other_node};
 use crate::recipes::common::stop::unless_silent;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
@@ -99,7 +99,7 @@ use crate::recipes::lock::guard::Hold;
 #[doc(alias = "DistributedDoubleBarrier")]
 pub struct DoubleBarrier {
     target: Target,
-    count: usize,
+    required_members: usize,
     identifier: Arc<[u8]>,
 }
 
@@ -113,7 +113,7 @@ impl DoubleBarrier {
             return Err(Error::invalid("double_barrier", path, "the count is 0"));
         }
         let target = Target::new(client, "double_barrier", path)?;
-        Ok(Self { target, count, identifier: [].into() })
+        Ok(Self { target, required_members: count, identifier: [].into() })
     }
 
     /// Sets the data of the member's node, which others can read. Empty by default (Kazoo: host
@@ -168,14 +168,14 @@ impl DoubleBarrier {
     pub fn try_enter(&self) -> Result<Option<Inside>> {
         self.target.run(self.target.deadline(), "try_enter", |call| {
             call.in_a_session(&self.target.client, |session| {
-                let mut own = self.arrive(session, call)?;
-                let passed = match self.status(&own, false, call)? {
+                let mut own = self.create_member_node(session, call)?;
+                let passed = match self.check_and_open(&own, false, call)? {
                     BarrierStatus::Open(ready) => Some(ready),
                     BarrierStatus::Closed(..) | BarrierStatus::NodeLost => {
                         self.withdraw(&mut own, call)?
                     }
                 };
-                Ok(passed.map(|ready| self.inside(own, ready)))
+                Ok(passed.map(|ready| self.new_guard(own, ready)))
             })
         })
     }
@@ -191,26 +191,26 @@ impl DoubleBarrier {
             call.in_a_session(&self.target.client, |session| {
                 loop {
                     // If the wait fails, the drop deletes the node at once: others may be counting.
-                    let own = self.arrive(session, call)?;
-                    if let Some(ready) = self.wait_complete(&own, call)? {
-                        return Ok(self.inside(own, ready));
+                    let own = self.create_member_node(session, call)?;
+                    if let Some(ready) = self.wait_until_open(&own, call)? {
+                        return Ok(self.new_guard(own, ready));
                     }
                 }
             })
         })
     }
 
-    fn inside(&self, mut hold: Hold, ready: i64) -> Inside {
-        hold.refresh();
-        Inside { target: self.target.clone(), ready, hold }
+    fn new_guard(&self, mut hold: Hold, ready_zxid: i64) -> Inside {
+        hold.ignore_past_silence();
+        Inside { target: self.target.clone(), ready_zxid, hold }
     }
 
     /// Creates the member's node.
-    fn arrive(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
+    fn create_member_node(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
         let options = NodeOptions {
             parent: &self.target.path,
             parent_data: &[],
-            unique: NameStyle::Kazoo.unique(""),
+            unique_name: NameStyle::Kazoo.unique_name(""),
             mode: CreateMode::Ephemeral,
             data: &self.identifier,
             acl: &self.target.acl,
@@ -220,13 +220,13 @@ impl DoubleBarrier {
 
     /// Waits until the barrier is complete. Returns the transaction that created `ready`, or `None`
     /// if our node was deleted.
-    fn wait_complete(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
+    fn wait_until_open(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
         let mut was_absent = false;
         let mut was_created = false;
         let mut own_watch = None;
         let mut poll_interval = POLL_BACKOFF.first;
         loop {
-            let watch = match self.status(own, was_absent, call)? {
+            let watch = match self.check_and_open(own, was_absent, call)? {
                 BarrierStatus::Open(ready) => return Ok(Some(ready)),
                 BarrierStatus::NodeLost => return Ok(None),
                 // The watch has reported a new `ready`, which is newer than our node. It is deleted
@@ -266,7 +266,12 @@ impl DoubleBarrier {
 
     /// Checks whether the barrier is complete, and creates `ready` if it is. `was_absent` says that
     /// an earlier check by this member found no `ready`.
-    fn status(&self, own: &Hold, was_absent: bool, call: &Call<'_>) -> Result<BarrierStatus> {
+    fn check_and_open(
+        &self,
+        own: &Hold,
+        was_absent: bool,
+        call: &Call<'_>,
+    ) -> Result<BarrierStatus> {
         let session = own.session();
         let ready = self.target.below(READY_NODE);
         loop {
@@ -291,7 +296,9 @@ impl DoubleBarrier {
                 return Ok(BarrierStatus::NodeLost);
             }
             // If each member listed the others, N members would read N squared names.
-            if usize::try_from(node.1.num_children).is_ok_and(|children| children < self.count) {
+            if usize::try_from(node.1.num_children)
+                .is_ok_and(|children| children < self.required_members)
+            {
                 return Ok(BarrierStatus::Closed(ready, watch));
             }
             let names = match call.read(session, op::GetChildren::new(&*self.target.path)) {
@@ -302,8 +309,8 @@ impl DoubleBarrier {
             if !names.contains(own_name) {
                 return Ok(BarrierStatus::NodeLost);
             }
-            let others: Vec<&str> = members(&names).filter(|name| *name != own_name).collect();
-            if others.len() + 1 < self.count {
+            let others: Vec<&str> = member_names(&names).filter(|name| *name != own_name).collect();
+            if others.len() + 1 < self.required_members {
                 return Ok(BarrierStatus::Closed(ready, watch));
             }
             let ready_zxid = self.create_ready(session, &node, &others, ready.exists(), call)?;
@@ -329,8 +336,9 @@ impl DoubleBarrier {
         let node = &*self.target.path;
         let ready = self.target.below(READY_NODE);
         let mut may_write = true;
-        let max_checked =
-            (self.count - 1).min(self.target.max_batch_len(MAX_NAME_LEN)).min(MAX_CHECKED_MEMBERS);
+        let max_checked = (self.required_members - 1)
+            .min(self.target.max_batch_len(MAX_NAME_LEN))
+            .min(MAX_CHECKED_MEMBERS);
         let mut checked: Vec<_> = others.iter().take(max_checked).collect();
         loop {
             let mut change = Transaction::new();
@@ -399,7 +407,7 @@ impl DoubleBarrier {
                 Err(error) if error.code() == Some(Code::BadVersion) => {}
                 Err(error) if !error.is_no_node() => return Err(error),
                 _ => {
-                    own.disarm();
+                    own.skip_delete_on_drop();
                     return Ok(None);
                 }
             }
@@ -437,7 +445,7 @@ pub struct Inside {
     hold: Hold,
     /// The zxid of the latest `ready` that this member knows. Members that arrived after it have
     /// not entered, so `leave` does not wait for them.
-    ready: i64,
+    ready_zxid: i64,
 }
 
 impl Inside {
@@ -491,14 +499,15 @@ impl Inside {
                 if is_first || names.contains(&own) {
                     known_members.clone_from(&names);
                     // A member that enters the open barrier counts us, and replaces `ready`.
-                    if node.mzxid > self.ready || !late_members.is_empty() {
+                    if node.mzxid > self.ready_zxid || !late_members.is_empty() {
                         let ready = call.exists(&session, &target.below(READY_NODE))?;
-                        self.ready =
-                            self.ready.max(ready_czxid(ready, &node).unwrap_or(self.ready));
-                        late_members.retain(|(_, czxid)| *czxid > self.ready);
+                        self.ready_zxid = self
+                            .ready_zxid
+                            .max(ready_czxid(ready, &node).unwrap_or(self.ready_zxid));
+                        late_members.retain(|(_, czxid)| *czxid > self.ready_zxid);
                     }
                 }
-                let mut members: Vec<&str> = members(&names)
+                let mut members: Vec<&str> = member_names(&names)
                     .filter(|name| !late_members.iter().any(|(l, _)| l == name))
                     .collect();
                 members.sort_unstable();
@@ -509,12 +518,12 @@ impl Inside {
                     return if late_members.is_empty() {
                         self.leave_last(&session, node.version, call)
                     } else {
-                        self.hold.leave(call)
+                        self.hold.delete_node(call)
                     };
                 }
-                match watch_other(&session, &target.path, awaited, call)? {
+                match watch_other_node(&session, &target.path, awaited, call)? {
                     None => {}
-                    Some((other, _)) if other.stat.czxid > self.ready => {
+                    Some((other, _)) if other.stat.czxid > self.ready_zxid => {
                         late_members.push((awaited.to_owned(), other.stat.czxid));
                     }
                     Some((other, _))
@@ -525,7 +534,7 @@ impl Inside {
                     }
                     Some((_, watch)) => {
                         if lowest != own && members.contains(&own.as_str()) {
-                            self.hold.leave(call)?;
+                            self.hold.delete_node(call)?;
                             call.note_write(&Ok(()));
                         }
                         call.wait_for(&[&watch])?;
@@ -551,13 +560,13 @@ impl Inside {
         call.note_write(&left);
         match left {
             Ok(_) => {
-                self.hold.disarm();
+                self.hold.skip_delete_on_drop();
                 Ok(())
             }
             // The barrier was completed again: `ready` belongs to the next round.
-            Err(error) if error.code() == Some(Code::BadVersion) => self.hold.leave(call),
+            Err(error) if error.code() == Some(Code::BadVersion) => self.hold.delete_node(call),
             // There is no `ready`, because Kazoo deletes it earlier; or the reply was lost.
-            Err(error) if error.is_transient() || error.is_no_node() => self.hold.leave(call),
+            Err(error) if error.is_transient() || error.is_no_node() => self.hold.delete_node(call),
             Err(error) => Err(error),
         }
     }
@@ -573,7 +582,7 @@ impl Deref for Inside {
 
 /// Returns the children that are members. Their names have 32 hex digits, as Kazoo and this crate
 /// write them, or with dashes, as Curator does.
-fn members(names: &ChildNames) -> impl Iterator<Item = &str> {
+fn member_names(names: &ChildNames) -> impl Iterator<Item = &str> {
     let is_member = |name: &&str| {
         let dashes = name.bytes().filter(|byte| *byte == b'-').count();
         let digits = name.bytes().filter(u8::is_ascii_hexdigit).count();
@@ -595,7 +604,7 @@ impl fmt::Debug for DoubleBarrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DoubleBarrier")
             .field("path", &self.target.path)
-            .field("count", &self.count)
+            .field("count", &self.required_members)
             .finish_non_exhaustive()
     }
 }
@@ -614,6 +623,6 @@ mod tests {
             "514e5a831836450cb1a56c741e990fd8__lock__0000000032",
             "config",
         ];
-        assert_eq!(members(&names.iter().collect()).count(), 2);
+        assert_eq!(member_names(&names.iter().collect()).count(), 2);
     }
 }

@@ -17,20 +17,20 @@ pub(crate) struct Child {
     /// All zero if the node is [hidden](Existence::Hidden).
     pub(crate) stat: Stat,
     /// The `NoAuth` error, if this client may not read the node.
-    pub(crate) refused: Option<Error>,
+    pub(crate) read_error: Option<Error>,
 }
 
 impl Child {
-    pub(super) fn read(name: &str, (data, stat): (Vec<u8>, Stat)) -> Self {
-        Self { name: name.to_owned(), data, stat, refused: None }
+    pub(super) fn readable(name: &str, (data, stat): (Vec<u8>, Stat)) -> Self {
+        Self { name: name.to_owned(), data, stat, read_error: None }
     }
 
     /// Returns a child whose read was refused with `error`, or `None` if it no longer exists.
-    pub(super) fn refused(name: &str, error: Error, found: Existence) -> Option<Self> {
+    pub(super) fn unreadable(name: &str, error: Error, found: Existence) -> Option<Self> {
         let name = name.to_owned();
         let stat = found.stat().unwrap_or_default();
         if found.exists() {
-            Some(Self { name, data: Vec::new(), stat, refused: Some(error) })
+            Some(Self { name, data: Vec::new(), stat, read_error: Some(error) })
         } else {
             None
         }
@@ -38,7 +38,7 @@ impl Child {
 }
 
 /// Returns the target for the child called `name`. Fails if that is not a legal name of a node.
-pub(crate) fn child(target: &Target, op: &'static str, name: &str) -> Result<Target> {
+pub(crate) fn child_target(target: &Target, op: &'static str, name: &str) -> Result<Target> {
     let path = target.below(name);
     let legal = if name.contains('/') {
         Err("the name of a node contains a /")
@@ -51,7 +51,7 @@ pub(crate) fn child(target: &Target, op: &'static str, name: &str) -> Result<Tar
 
 /// Returns the names of the children, sorted. The list is empty if the node does not exist.
 pub(crate) fn names(target: &Target, op: &'static str) -> Result<ChildNames> {
-    target.run(target.deadline(), op, |call| list(target, call))
+    target.run(target.deadline(), op, |call| list_sorted(target, call))
 }
 
 /// Reads the children whose names are `wanted`, in the order of their names.
@@ -74,7 +74,7 @@ pub(crate) fn read_chosen(
     call: &Call<'_>,
     choose: impl for<'n> Fn(&'n ChildNames) -> Vec<&'n str>,
 ) -> Result<Vec<Child>> {
-    let names = list(target, call)?;
+    let names = list_sorted(target, call)?;
     let submit = |name| {
         let read = op::GetData::new(target.below(name));
         Ok((name, call.submit(&target.client, read)?))
@@ -86,7 +86,7 @@ pub(crate) fn read_chosen(
             Err(error) if target.client.scope().is_retryable(&error) => {
                 read_one(target, call, name)?
             }
-            reply => child_of(target, call, name, reply)?,
+            reply => child_from_reply(target, call, name, reply)?,
         });
     }
     Ok(children)
@@ -95,29 +95,29 @@ pub(crate) fn read_chosen(
 /// Reads the child called `name`. Returns `None` if it does not exist.
 pub(crate) fn read_one(target: &Target, call: &Call<'_>, name: &str) -> Result<Option<Child>> {
     let reply = call.read(&target.client, op::GetData::new(target.below(name)));
-    child_of(target, call, name, reply)
+    child_from_reply(target, call, name, reply)
 }
 
-fn child_of(
+fn child_from_reply(
     target: &Target,
     call: &Call<'_>,
     name: &str,
     reply: Result<(Vec<u8>, Stat)>,
 ) -> Result<Option<Child>> {
     match reply {
-        Ok(read) => Ok(Some(Child::read(name, read))),
+        Ok(read) => Ok(Some(Child::readable(name, read))),
         // The child was deleted after it was listed.
         Err(error) if error.is_no_node() => Ok(None),
         // Any client can create an unreadable child. Return it without data, so that it does not
         // fail the whole list.
         Err(error) if error.code() == Some(Code::NoAuth) => {
-            Ok(Child::refused(name, error, call.exists(&target.client, &target.below(name))?))
+            Ok(Child::unreadable(name, error, call.exists(&target.client, &target.below(name))?))
         }
         Err(error) => Err(error),
     }
 }
 
-fn list(target: &Target, call: &Call<'_>) -> Result<ChildNames> {
+fn list_sorted(target: &Target, call: &Call<'_>) -> Result<ChildNames> {
     match call.read(&target.client, op::GetChildren::new(&*target.path)) {
         Err(error) if error.is_no_node() => Ok(ChildNames::default()),
         names => names.map(|mut names| {

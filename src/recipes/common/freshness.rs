@@ -33,45 +33,45 @@ pub(crate) struct Freshness(Mutex<LastReads>);
 struct LastReads {
     /// The read of the state that the caller has. `None` if the caller has no state, or a stale
     /// state.
-    published: Option<StateRead>,
+    published_read: Option<StateRead>,
     /// The read of the state that is being passed to the caller.
-    next: Option<StateRead>,
+    prepared_read: Option<StateRead>,
 }
 
 impl Freshness {
     pub(crate) fn is_fresh(&self, client: &Client) -> bool {
         is_current(client, || {
             let reads = self.0.lock();
-            let read = reads.published.as_ref()?;
+            let read = reads.published_read.as_ref()?;
             if read.events.has_news() { None } else { Some(read.connection) }
         })
     }
 
     /// Like [`is_fresh`](Self::is_fresh), but also true while an announced change is being read.
-    pub(crate) fn is_current(&self, client: &Client) -> bool {
-        is_current(client, || Some(self.0.lock().published.as_ref()?.connection))
+    pub(crate) fn is_fresh_or_updating(&self, client: &Client) -> bool {
+        is_current(client, || Some(self.0.lock().published_read.as_ref()?.connection))
     }
 
     /// Notes the read of a state that the caller does not have yet.
     pub(crate) fn prepare(&self, read: Option<StateRead>) {
-        self.0.lock().next = read;
+        self.0.lock().prepared_read = read;
     }
 
     /// Notes that the caller has the state that was read last.
     pub(crate) fn publish(&self) {
         let mut reads = self.0.lock();
-        reads.published = reads.next.clone();
+        reads.published_read = reads.prepared_read.clone();
     }
 
     /// Notes that a comparison on `connection` has found the caller's state unchanged.
     pub(crate) fn confirm(&self, connection: u64) {
-        if let Some(read) = &mut self.0.lock().published {
+        if let Some(read) = &mut self.0.lock().published_read {
             read.connection = connection;
         }
     }
 
     /// Notes that the caller's state is stale.
     pub(crate) fn clear(&self) {
-        self.0.lock().published = None;
+        self.0.lock().published_read = None;
     }
 }

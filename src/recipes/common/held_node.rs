@@ -40,9 +40,9 @@ use crate::proto::event::EventKind;
 #[derive(Debug)]
 pub(crate) struct HeldNode {
     pub(crate) session: Session,
-    node: Arc<NodeProbe>,
+    probe: Arc<NodeProbe>,
     watch: OnceLock<DeletionWatch>,
-    stop: OnceLock<StopSignal>,
+    stop_signal: OnceLock<StopSignal>,
 }
 
 /// The signal that asks the holder to stop.
@@ -60,7 +60,7 @@ struct NodeProbe {
     path: String,
     czxid: i64,
     deletion: Arc<DeletedFlag>,
-    renewal: Mutex<WatchRenewal>,
+    watch_renewal: Mutex<WatchRenewal>,
 }
 
 /// When the watch is set again.
@@ -76,29 +76,34 @@ enum WatchRenewal {
 #[derive(Debug)]
 struct DeletionWatch {
     events: WatchQueue,
-    armed: Mutex<Option<ArmedWatch>>,
+    server_watch: Mutex<Option<ArmedWatch>>,
 }
 
 impl HeldNode {
     /// `czxid` is the transaction that created the node.
     pub(crate) fn new(session: &Session, path: &str, czxid: i64) -> Self {
-        let node = Arc::new(NodeProbe {
+        let probe = Arc::new(NodeProbe {
             background: Background::of(session),
             path: path.to_owned(),
             czxid,
             deletion: Arc::default(),
-            renewal: Mutex::new(WatchRenewal::Due),
+            watch_renewal: Mutex::new(WatchRenewal::Due),
         });
-        session.shared().connect_hooks.add(&node);
-        Self { session: session.clone(), node, watch: OnceLock::new(), stop: OnceLock::new() }
+        session.shared().connect_hooks.add(&probe);
+        Self {
+            session: session.clone(),
+            probe,
+            watch: OnceLock::new(),
+            stop_signal: OnceLock::new(),
+        }
     }
 
     pub(crate) fn czxid(&self) -> i64 {
-        self.node.czxid
+        self.probe.czxid
     }
 
     pub(crate) fn deletion(&self) -> &Arc<DeletedFlag> {
-        &self.node.deletion
+        &self.probe.deletion
     }
 
     /// Returns why the node is no longer held.
@@ -111,7 +116,7 @@ impl HeldNode {
             // The end of the session deletes the node too, and is the better explanation.
             return Some(self.session.loss().unwrap_or(Loss::NodeDeleted));
         }
-        self.loss_by_stop()
+        self.loss_from_stop_signal()
     }
 
     /// Returns whether the node is lost, or its holder is asked to stop.
@@ -119,7 +124,7 @@ impl HeldNode {
         if self.poll_loss().is_some() {
             return true;
         }
-        let Some(stop) = self.stop.get() else { return false };
+        let Some(stop) = self.stop_signal.get() else { return false };
         stop.signal.refresh();
         stop.signal.is_set()
     }
@@ -128,7 +133,7 @@ impl HeldNode {
     pub(crate) fn poll_deadline(&self) -> Option<Instant> {
         let deadline = self.session.deadline()?;
         self.refresh_watch();
-        if self.deletion().is_known() || self.loss_by_stop().is_some() {
+        if self.deletion().is_known() || self.loss_from_stop_signal().is_some() {
             None
         } else {
             Some(deadline)
@@ -136,13 +141,13 @@ impl HeldNode {
     }
 
     /// Lets `signal` ask the holder to stop. The node stays held. Only the first signal counts.
-    pub(crate) fn stop_at(&self, signal: Arc<dyn Signal + Send + Sync>) {
-        self.stop.get_or_init(|| StopSignal { signal, loss: None });
+    pub(crate) fn set_stop_signal(&self, signal: Arc<dyn Signal + Send + Sync>) {
+        self.stop_signal.get_or_init(|| StopSignal { signal, loss: None });
     }
 
-    /// Like [`stop_at`](Self::stop_at), but the guard also reports `loss` from then on.
-    pub(crate) fn lose_at(&self, signal: Arc<dyn Signal + Send + Sync>, loss: Loss) {
-        self.stop.get_or_init(|| StopSignal { signal, loss: Some(loss) });
+    /// Like [`set_stop_signal`](Self::set_stop_signal), but the guard also reports `loss` from then on.
+    pub(crate) fn set_loss_signal(&self, signal: Arc<dyn Signal + Send + Sync>, loss: Loss) {
+        self.stop_signal.get_or_init(|| StopSignal { signal, loss: Some(loss) });
     }
 
     /// Waits up to `timeout` until the holder [should stop](Self::poll_stop).
@@ -152,7 +157,7 @@ impl HeldNode {
         let lists = [&self.session.shared().waiters];
         let should_stop = || if self.poll_stop() { Some(()) } else { None };
         loop {
-            let next_refresh = match self.stop.get() {
+            let next_refresh = match self.stop_signal.get() {
                 Some(stop) if self.session.is_sure() => stop.signal.refresh(),
                 _ => Deadline::NEVER,
             };
@@ -186,10 +191,10 @@ impl HeldNode {
         let losses = nodes.iter().flat_map(|held| {
             [held.session.loss_waiters(), &held.deletion().waiters, held.watch().waiters()]
         });
-        let stops = nodes.iter().filter_map(|held| Some(held.stop.get()?.signal.waiters()));
+        let stops = nodes.iter().filter_map(|held| Some(held.stop_signal.get()?.signal.waiters()));
         let lists: Vec<_> = losses.chain(stops).chain(lists.iter().copied()).collect();
         loop {
-            let renewals = nodes.iter().map(|held| held.node.next_renewal());
+            let renewals = nodes.iter().map(|held| held.probe.next_renewal());
             let found =
                 sleep(lists.iter().copied(), renewals.fold(until, Deadline::min).0, &mut poll);
             if found.is_some() || until.is_over() {
@@ -200,14 +205,14 @@ impl HeldNode {
 
     /// Watches the node from now on. Does not wait.
     pub(crate) fn watch(&self) -> &WatchEvents {
-        let new = || DeletionWatch { events: WatchQueue::new(), armed: Mutex::default() };
+        let new = || DeletionWatch { events: WatchQueue::new(), server_watch: Mutex::default() };
         let watch = self.watch.get_or_init(new);
         self.renew_if_due(watch);
         watch.events.events()
     }
 
-    fn loss_by_stop(&self) -> Option<Loss> {
-        let stop = self.stop.get()?;
+    fn loss_from_stop_signal(&self) -> Option<Loss> {
+        let stop = self.stop_signal.get()?;
         let loss = stop.loss?;
         if stop.signal.is_set() { Some(loss) } else { None }
     }
@@ -219,42 +224,42 @@ impl HeldNode {
             return;
         }
         // Hold the lock, or another thread could miss the event that this thread has taken.
-        let armed = watch.armed.lock();
+        let server_watch = watch.server_watch.lock();
         while let Some(event) = watch.events.try_recv() {
             match event.kind {
                 EventKind::Deleted => self.deletion().report(),
                 // After a reconnect, another node with the same name causes such an event.
-                _ => self.node.check(),
+                _ => self.probe.check_exists(),
             }
         }
-        drop(armed);
+        drop(server_watch);
         self.renew_if_due(watch);
     }
 
     fn renew_if_due(&self, watch: &DeletionWatch) {
-        if !self.node.begin_renewal() {
+        if !self.probe.begin_renewal_if_due() {
             return;
         }
-        let node = self.node.clone();
-        let list = op::GetChildrenWithStat::new(node.path.clone()).watcher(watch.events.watcher());
-        *watch.armed.lock() = self.node.background.watch(list, move |listed| {
+        let probe = self.probe.clone();
+        let list = op::GetChildrenWithStat::new(probe.path.clone()).watcher(watch.events.watcher());
+        *watch.server_watch.lock() = self.probe.background.watch(list, move |listed| {
             let coverage =
                 if listed.is_ok() { WatchCoverage::Deletion } else { WatchCoverage::NoEvents };
             match listed {
-                Ok((_, stat)) if Existence::Present(stat).may_have_czxid(node.czxid) => {}
-                Ok(_) => node.deletion.report(),
-                Err(error) if error.is_no_node() => node.deletion.report(),
-                Err(_) => node.check(),
+                Ok((_, stat)) if Existence::Present(stat).may_have_czxid(probe.czxid) => {}
+                Ok(_) => probe.deletion.report(),
+                Err(error) if error.is_no_node() => probe.deletion.report(),
+                Err(_) => probe.check_exists(),
             }
-            let reread = node.background.scope().schedule_reread(coverage);
-            *node.renewal.lock() = WatchRenewal::Scheduled(reread);
+            let reread = probe.background.scope().schedule_reread(coverage);
+            *probe.watch_renewal.lock() = WatchRenewal::Scheduled(reread);
         });
     }
 }
 
 impl NodeProbe {
     /// Finds out in the background whether the node exists. This needs no permission.
-    fn check(&self) {
+    fn check_exists(&self) {
         let deletion = self.deletion.clone();
         let czxid = self.czxid;
         self.background.exists(self.path.clone(), move |_, found| {
@@ -265,8 +270,8 @@ impl NodeProbe {
     }
 
     /// Returns whether the caller has to set the watch now.
-    fn begin_renewal(&self) -> bool {
-        let mut renewal = self.renewal.lock();
+    fn begin_renewal_if_due(&self) -> bool {
+        let mut renewal = self.watch_renewal.lock();
         let is_due = match &*renewal {
             WatchRenewal::Due => true,
             WatchRenewal::InFlight => false,
@@ -282,7 +287,7 @@ impl NodeProbe {
 
     /// Returns when a waiting thread has to poll again.
     fn next_renewal(&self) -> Deadline {
-        match *self.renewal.lock() {
+        match *self.watch_renewal.lock() {
             WatchRenewal::Scheduled(reread) => reread.deadline(),
             // The request may fail, and its reply wakes nobody.
             WatchRenewal::Due | WatchRenewal::InFlight => {
@@ -300,6 +305,6 @@ impl fmt::Debug for StopSignal {
 
 impl ConnectHook for NodeProbe {
     fn on_connected(&self) {
-        self.check();
+        self.check_exists();
     }
 }

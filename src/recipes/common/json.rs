@@ -12,32 +12,32 @@ pub(crate) enum Value<'t> {
 }
 
 /// Parses a text that consists of one object, and returns its members.
-pub(crate) fn object(text: &str) -> Option<Vec<(String, Value<'_>)>> {
-    let mut reader = JsonReader { text, is_strict: false };
+pub(crate) fn parse_object(text: &str) -> Option<Vec<(String, Value<'_>)>> {
+    let mut reader = JsonReader { rest: text, is_strict: false };
     let mut members = Vec::new();
     reader.expect("{")?;
-    if !reader.eat("}") {
+    if !reader.consume("}") {
         loop {
             reader.skip_space();
-            let name = reader.text()?;
+            let name = reader.read_string()?;
             reader.expect(":")?;
-            members.push((name, reader.value()?));
-            if !reader.eat(",") {
+            members.push((name, reader.read_value()?));
+            if !reader.consume(",") {
                 break;
             }
         }
         reader.expect("}")?;
     }
     reader.skip_space();
-    if reader.text.is_empty() { Some(members) } else { None }
+    if reader.rest.is_empty() { Some(members) } else { None }
 }
 
 /// Whether the text consists of exactly one valid JSON value.
 pub(crate) fn is_value(text: &str) -> bool {
-    let mut reader = JsonReader { text, is_strict: true };
+    let mut reader = JsonReader { rest: text, is_strict: true };
     let is_valid = reader.skip_value(MAX_DEPTH).is_some();
     reader.skip_space();
-    is_valid && reader.text.is_empty()
+    is_valid && reader.rest.is_empty()
 }
 
 /// Writes a JSON string as Python's `json.dumps` does, with all non-ASCII characters escaped.
@@ -66,36 +66,36 @@ pub(crate) fn write_text(text: &str, to: &mut String) {
 
 /// A cursor over the text that is left to read.
 struct JsonReader<'t> {
-    text: &'t str,
+    rest: &'t str,
     /// Whether to reject literals that are not valid JSON, such as the `NaN` that Python writes.
     is_strict: bool,
 }
 
 impl<'t> JsonReader<'t> {
     fn skip_space(&mut self) {
-        self.text = self.text.trim_start_matches([' ', '\t', '\n', '\r']);
+        self.rest = self.rest.trim_start_matches([' ', '\t', '\n', '\r']);
     }
 
     /// Consumes `token` if it comes next, and returns whether it did.
-    fn eat(&mut self, token: &str) -> bool {
+    fn consume(&mut self, token: &str) -> bool {
         self.skip_space();
-        let rest = self.text.strip_prefix(token);
-        self.text = rest.unwrap_or(self.text);
+        let rest = self.rest.strip_prefix(token);
+        self.rest = rest.unwrap_or(self.rest);
         rest.is_some()
     }
 
     fn expect(&mut self, token: &str) -> Option<()> {
-        if self.eat(token) { Some(()) } else { None }
+        if self.consume(token) { Some(()) } else { None }
     }
 
-    fn value(&mut self) -> Option<Value<'t>> {
+    fn read_value(&mut self) -> Option<Value<'t>> {
         self.skip_space();
-        if self.text.starts_with('"') {
-            return self.text().map(Value::Text);
+        if self.rest.starts_with('"') {
+            return self.read_string().map(Value::Text);
         }
-        let start = self.text;
+        let start = self.rest;
         self.skip_value(MAX_DEPTH)?;
-        let read = start.len().checked_sub(self.text.len())?;
+        let read = start.len().checked_sub(self.rest.len())?;
         start.get(..read).map(Value::Other)
     }
 
@@ -103,38 +103,38 @@ impl<'t> JsonReader<'t> {
     fn skip_value(&mut self, depth: usize) -> Option<()> {
         self.skip_space();
         let depth = depth.checked_sub(1)?;
-        if self.text.starts_with('"') {
-            return self.text().map(drop);
+        if self.rest.starts_with('"') {
+            return self.read_string().map(drop);
         }
         for (open, close, has_names) in [("[", "]", false), ("{", "}", true)] {
-            if !self.eat(open) {
+            if !self.consume(open) {
                 continue;
             }
-            if self.eat(close) {
+            if self.consume(close) {
                 return Some(());
             }
             loop {
                 if has_names {
                     self.skip_space();
-                    self.text()?;
+                    self.read_string()?;
                     self.expect(":")?;
                 }
                 self.skip_value(depth)?;
-                if !self.eat(",") {
+                if !self.consume(",") {
                     return self.expect(close);
                 }
             }
         }
         let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '-' | '.');
-        let rest = self.text.trim_start_matches(is_part);
-        let word = self.text.strip_suffix(rest)?;
+        let rest = self.rest.trim_start_matches(is_part);
+        let word = self.rest.strip_suffix(rest)?;
         let is_valid = if self.is_strict { is_literal(word) } else { !word.is_empty() };
-        self.text = rest;
+        self.rest = rest;
         if is_valid { Some(()) } else { None }
     }
 
-    fn text(&mut self) -> Option<String> {
-        let mut chars = self.text.strip_prefix('"')?.chars();
+    fn read_string(&mut self) -> Option<String> {
+        let mut chars = self.rest.strip_prefix('"')?.chars();
         let mut units = Vec::new();
         loop {
             let unit = match chars.next()? {
@@ -164,7 +164,7 @@ impl<'t> JsonReader<'t> {
             };
             units.push(unit);
         }
-        self.text = chars.as_str();
+        self.rest = chars.as_str();
         String::from_utf16(&units).ok()
     }
 }

@@ -28,7 +28,7 @@ pub enum NameStyle {
 
 impl NameStyle {
     /// Returns a unique name for one node, without the sequence number that the server appends.
-    pub(crate) fn unique(self, mark: &str) -> String {
+    pub(crate) fn unique_name(self, mark: &str) -> String {
         match self {
             Self::Kazoo => {
                 let (random, count) = unique_bits();
@@ -45,14 +45,14 @@ mod tests {
 
     #[test]
     fn names_have_the_length_and_the_digits_of_each_style() {
-        let kazoo = NameStyle::Kazoo.unique("__lock__");
+        let kazoo = NameStyle::Kazoo.unique_name("__lock__");
         let (hex, mark) = kazoo.split_at(32);
         assert!(hex.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)), "{kazoo}");
         assert_eq!(mark, "__lock__");
-        let curator = NameStyle::Curator.unique("lock-");
+        let curator = NameStyle::Curator.unique_name("lock-");
         let parts: Vec<_> = curator.split('-').map(str::len).collect();
         assert_eq!(parts, [3 + 8, 4, 4, 4, 12, 4, 0], "{curator}");
         assert!(curator.starts_with("_c_") && curator.ends_with("-lock-"), "{curator}");
-        assert_ne!(NameStyle::Curator.unique(""), NameStyle::Curator.unique(""));
+        assert_ne!(NameStyle::Curator.unique_name(""), NameStyle::Curator.unique_name(""));
     }
 }

@@ -59,16 +59,16 @@ impl NamedNode {
     }
 
     /// Searches for the node after a create whose reply was lost.
-    fn find(mut self, call: &Call<'_>) -> Result<SearchResult> {
+    fn find_after_lost_reply(mut self, call: &Call<'_>) -> Result<SearchResult> {
         match call.read(&self.session, op::GetData::new(&*self.path)) {
             Ok((found, stat))
                 if stat.ephemeral_owner == self.session.id() && *found == *self.data =>
             {
-                self.confirm_owner(&stat, call).map(Some).map(SearchResult::Decided)
+                self.confirm_owner(&stat, call).map(Some).map(SearchResult::Exists)
             }
             Ok(_) => {
                 self.deletes_on_drop = false;
-                Ok(SearchResult::Decided(None))
+                Ok(SearchResult::Exists(None))
             }
             Err(error) if error.is_no_node() => Ok(SearchResult::Missing(self)),
             Err(error) => Err(error),
@@ -89,14 +89,14 @@ impl NamedNode {
     }
 
     /// Keeps the drop from deleting the node.
-    pub(crate) fn disarm(&mut self) {
+    pub(crate) fn skip_delete_on_drop(&mut self) {
         self.deletes_on_drop = false;
     }
 }
 
 enum SearchResult {
     /// The node, or `None` if another client has the name.
-    Decided(Option<NamedNode>),
+    Exists(Option<NamedNode>),
     /// There is no node of that name.
     Missing(NamedNode),
 }
@@ -131,8 +131,8 @@ impl PendingNode {
                         node.deletes_on_drop = false;
                         return Ok(None);
                     }
-                    node = match node.find(call)? {
-                        SearchResult::Decided(node) => return Ok(node),
+                    node = match node.find_after_lost_reply(call)? {
+                        SearchResult::Exists(node) => return Ok(node),
                         SearchResult::Missing(node) => node,
                     };
                 }
@@ -170,7 +170,7 @@ impl Drop for NamedNode {
             return;
         }
         let czxid = self.czxid;
-        let owner = session_id(&self.session);
+        let owner = lazy_session_id(&self.session);
         let data = self.data.clone();
         let is_own = move |found: &[u8], stat: &Stat| match czxid {
             0 => stat.ephemeral_owner == owner() && *found == *data,
@@ -182,7 +182,7 @@ impl Drop for NamedNode {
 
 /// Returns a function that reads the session's id later, once the node was found. A session that
 /// began on a read-only server has the id 0 until then, which would match every persistent node.
-fn session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
+fn lazy_session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
     // The scope does not keep the client alive.
     let scope = client.scope().clone();
     move || scope.shared.session_id()

@@ -44,16 +44,24 @@ pub(crate) struct NodeOptions<'a> {
     /// The data for the parent, if the parent has to be created.
     pub(crate) parent_data: &'a [u8],
     /// The unique name, without the number that the server appends if the mode is sequential.
-    pub(crate) unique: String,
+    pub(crate) unique_name: String,
     /// One of the ephemeral modes.
     pub(crate) mode: CreateMode,
     pub(crate) data: &'a [u8],
     pub(crate) acl: &'a [Acl],
 }
 
+/// What the attempt to hand a lock over has done to the holder's node.
+pub(crate) enum HandOverOutcome {
+    /// The attempt has deleted the node. The successor may still have to list the contenders.
+    NodeDeleted,
+    /// No delete was sent or confirmed, so the caller has to delete the node.
+    MustDelete,
+}
+
 impl NodeOptions<'_> {
-    fn create(&self) -> op::Create<'_> {
-        op::Create::new(path::join(self.parent, &self.unique))
+    fn create_op(&self) -> op::Create<'_> {
+        op::Create::new(path::join(self.parent, &self.unique_name))
             .mode(self.mode)
             .data(self.data)
             .acl(self.acl.iter().cloned())
@@ -63,7 +71,7 @@ impl NodeOptions<'_> {
     /// clean-up first searches for the node, and a double barrier would count the node meanwhile.
     fn delete_abandoned(&self, session: &Session) {
         if self.mode == CreateMode::Ephemeral {
-            Background::of(session).delete(path::join(self.parent, &self.unique));
+            Background::of(session).delete(path::join(self.parent, &self.unique_name));
         }
     }
 }
@@ -79,7 +87,7 @@ impl ProtectedNode {
         options: &NodeOptions<'_>,
         call: &Call<'_>,
     ) -> Result<(Self, Option<ChildNames>)> {
-        Self::create_with(session, options, true, call)
+        Self::create_and_maybe_list(session, options, true, call)
     }
 
     /// Like [`create`](Self::create), but does not list the children.
@@ -88,20 +96,21 @@ impl ProtectedNode {
         options: &NodeOptions<'_>,
         call: &Call<'_>,
     ) -> Result<Self> {
-        Self::create_with(session, options, false, call).map(|(own, _)| own)
+        Self::create_and_maybe_list(session, options, false, call).map(|(own, _)| own)
     }
 
     /// Like [`create`](Self::create), but requests the children only if `lists_children` is true.
-    pub(crate) fn create_with(
+    pub(crate) fn create_and_maybe_list(
         session: &Session,
         options: &NodeOptions<'_>,
         lists_children: bool,
         call: &Call<'_>,
     ) -> Result<(Self, Option<ChildNames>)> {
-        let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique);
+        let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique_name);
         let created = loop {
             let with_stat = session.may_use_feature(ServerFeature::CreateWithStat);
-            let create = if with_stat { options.create().with_stat() } else { options.create() };
+            let create =
+                if with_stat { options.create_op().with_stat() } else { options.create_op() };
             let created = call.submit_auxiliary(session, create);
             // If this list fails, the caller lists the children again.
             let list = op::GetChildren::new(options.parent);
@@ -112,12 +121,15 @@ impl ProtectedNode {
                     if listed.is_err() {
                         call.check().inspect_err(|_| options.delete_abandoned(session))?;
                     }
-                    break (Self::if_owned(session, path, &stat, call)?, listed.ok().flatten());
+                    break (
+                        Self::from_owned_stat(session, path, &stat, call)?,
+                        listed.ok().flatten(),
+                    );
                 }
                 Ok(Created { path, stat: None, .. }) => {
                     // A server before 3.5 returns no stat with the create.
                     let found = call.exists(session, &path)?;
-                    if let Some(own) = Self::adopt(session, path, found, call)? {
+                    if let Some(own) = Self::from_existence(session, path, found, call)? {
                         break (own, None);
                     }
                 }
@@ -126,8 +138,13 @@ impl ProtectedNode {
                     if error.applied() == Applied::Unknown && call.check().is_err() {
                         options.delete_abandoned(session);
                     }
-                    if let Some(own) = Self::recover(error, session, options, &mut attempts, call)?
-                    {
+                    if let Some(own) = Self::recover_from_failed_create(
+                        error,
+                        session,
+                        options,
+                        &mut attempts,
+                        call,
+                    )? {
                         break (own, None);
                     }
                 }
@@ -139,16 +156,16 @@ impl ProtectedNode {
 
     /// Creates the node while `lock`, a node of the same session, exists: in one transaction, so
     /// that a process that lost its lock creates nothing. `None` if `lock` is gone.
-    pub(crate) fn create_under(
+    pub(crate) fn create_if_lock_held(
         lock: &Self,
         options: &NodeOptions<'_>,
         call: &Call<'_>,
     ) -> Result<Option<Self>> {
         let session = &lock.session;
-        let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique);
+        let mut attempts = UniqueCreate::begin(session, options.parent, &options.unique_name);
         let created = loop {
             let both =
-                Transaction::new().check(lock.path.as_str(), Version::Any).op(options.create());
+                Transaction::new().check(lock.path.as_str(), Version::Any).op(options.create_op());
             let created = match call.auxiliary().write(session, both, Repeat::IfNotApplied) {
                 // Both nodes have the same owner: the transaction has checked that the lock's node
                 // exists.
@@ -158,7 +175,9 @@ impl ProtectedNode {
                     fence: created.zxid,
                 }),
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => return Ok(None),
-                Err(error) => Self::recover(error, session, options, &mut attempts, call)?,
+                Err(error) => {
+                    Self::recover_from_failed_create(error, session, options, &mut attempts, call)?
+                }
             };
             if created.is_some() {
                 break created;
@@ -170,7 +189,7 @@ impl ProtectedNode {
 
     /// Handles the `error` of a create. Returns the node if it was created all the same, and `None`
     /// if the create is to be repeated.
-    fn recover(
+    fn recover_from_failed_create(
         error: Error,
         session: &Session,
         options: &NodeOptions<'_>,
@@ -188,18 +207,18 @@ impl ProtectedNode {
         let is_own =
             |found: Existence| found.stat().is_none_or(|stat| stat.ephemeral_owner == session.id());
         let found = attempts.recover(error, is_own, session, call)?;
-        found.map_or(Ok(None), |(path, found)| Self::adopt(session, path, found, call))
+        found.map_or(Ok(None), |(path, found)| Self::from_existence(session, path, found, call))
     }
 
     /// Returns the node that was `found` at `path`, or `None` if the create is to be repeated.
-    fn adopt(
+    fn from_existence(
         session: &Session,
         path: String,
         found: Existence,
         call: &Call<'_>,
     ) -> Result<Option<Self>> {
         match found {
-            Existence::Present(stat) => Self::if_owned(session, path, &stat, call).map(Some),
+            Existence::Present(stat) => Self::from_owned_stat(session, path, &stat, call).map(Some),
             Existence::Absent => Ok(None),
             // A hidden node does not show its czxid, which is the fence. Delete it and create it
             // again.
@@ -214,7 +233,12 @@ impl ProtectedNode {
 
     /// Returns the node at `path`, and fails unless `session` owns it. The owner differs if the
     /// session began on a read-only server, and got its id later.
-    fn if_owned(session: &Session, path: String, stat: &Stat, call: &Call<'_>) -> Result<Self> {
+    fn from_owned_stat(
+        session: &Session,
+        path: String,
+        stat: &Stat,
+        call: &Call<'_>,
+    ) -> Result<Self> {
         if stat.ephemeral_owner != session.id() {
             return Err(Error::SessionExpired { sent: true, at: call.at() });
         }
@@ -247,10 +271,13 @@ impl ProtectedNode {
         &self,
         deadline: Deadline,
         op: &'static str,
-        hand_over: impl FnOnce(&Call<'_>) -> bool,
+        hand_over: impl FnOnce(&Call<'_>) -> HandOverOutcome,
     ) -> Result<()> {
         let call = self.session.new_call(op, &self.path).retry_until_deadline().until(deadline);
-        let delete = |call: &Call<'_>| if hand_over(call) { Ok(()) } else { self.delete(call) };
+        let delete = |call: &Call<'_>| match hand_over(call) {
+            HandOverOutcome::NodeDeleted => Ok(()),
+            HandOverOutcome::MustDelete => self.delete(call),
+        };
         call.run(|call| unless_silent(&self.session, call, delete))
             .map_err(Error::continued_in_background)
     }
@@ -263,7 +290,7 @@ impl ProtectedNode {
 }
 
 /// Reads and watches a node of another client. Returns `None` if the node is gone.
-pub(crate) fn watch_other(
+pub(crate) fn watch_other_node(
     client: &Client,
     parent: &str,
     name: &str,
@@ -272,14 +299,14 @@ pub(crate) fn watch_other(
     let node = path::join(parent, name);
     let read = call.watch(client, |watcher| op::GetData::new(node.as_str()).watcher(watcher));
     let watched = match read {
-        Ok((read, watch)) => Ok(Some((Child::read(name, read), watch))),
+        Ok((read, watch)) => Ok(Some((Child::readable(name, read), watch))),
         // The other client may forbid us to read its node. Then the node causes no events, so watch
         // its parent's children.
         Err(error) if error.code() == Some(Code::NoAuth) => {
             let listed =
                 call.watch(client, |watcher| op::GetChildren::new(parent).watcher(watcher));
             listed.and_then(|(_, watch)| {
-                let child = Child::refused(name, error, call.exists(client, &node)?);
+                let child = Child::unreadable(name, error, call.exists(client, &node)?);
                 Ok(child.map(|child| (child, watch)))
             })
         }
@@ -289,13 +316,13 @@ pub(crate) fn watch_other(
 }
 
 /// Waits until a node of another client may be gone.
-pub(crate) fn wait_for_other(
+pub(crate) fn wait_for_other_node(
     client: &Client,
     parent: &str,
     name: &str,
     call: &Call<'_>,
 ) -> Result<()> {
-    while let Some((_, watch)) = watch_other(client, parent, name, call)? {
+    while let Some((_, watch)) = watch_other_node(client, parent, name, call)? {
         if call.wait_for(&[&watch])? == WakeReason::Event {
             break;
         }

@@ -63,9 +63,9 @@ impl Signal for SilenceSignal<'_> {
     }
 }
 
-/// Asks the holders of guards to stop; see [`HeldNode::stop_at`].
+/// Asks the holders of guards to stop; see [`HeldNode::set_stop_signal`].
 ///
-/// [`HeldNode::stop_at`]: crate::recipes::common::held_node::HeldNode::stop_at
+/// [`HeldNode::set_stop_signal`]: crate::recipes::common::held_node::HeldNode::set_stop_signal
 #[derive(Debug, Default)]
 pub(crate) struct StopRequest {
     is_requested: AtomicBool,

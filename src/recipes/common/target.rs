@@ -88,7 +88,7 @@ impl Target {
 
     /// Whether the handle continues in the next session. A handle that is bound to a session does
     /// not.
-    pub(crate) fn may_renew(&self) -> bool {
+    pub(crate) fn may_renew_session(&self) -> bool {
         self.client.scope().pinned_epoch.is_none()
     }
 

@@ -48,7 +48,7 @@ struct WorkerState {
     /// Between the close and its end, the thread counts as a clean-up.
     clean_up: Option<CleanUp>,
     /// How the thread ended.
-    ended: Option<Result<()>>,
+    exit_result: Option<Result<()>>,
 }
 
 impl Worker {
@@ -64,7 +64,7 @@ impl Worker {
             let ended = catch_unwind(AssertUnwindSafe(|| run(&thread_context)));
             let panicked = || Error::invalid("work", "", "a callback panicked");
             thread_context.state.change(|state| {
-                state.ended = Some(ended.unwrap_or_else(|_| Err(panicked())));
+                state.exit_result = Some(ended.unwrap_or_else(|_| Err(panicked())));
                 state.clean_up = None;
             });
         };
@@ -81,7 +81,7 @@ impl Worker {
             return Some(forked);
         }
         let state = self.context.state.lock();
-        let ended = state.ended.clone().and_then(Result::err);
+        let ended = state.exit_result.clone().and_then(Result::err);
         ended.or_else(|| state.failure.clone())
     }
 
@@ -91,7 +91,7 @@ impl Worker {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        !self.scope.shared.is_forked() && self.context.state.lock().ended.is_none()
+        !self.scope.shared.is_forked() && self.context.state.lock().exit_result.is_none()
     }
 
     /// Ends the thread after the current round, and ends the waits of that round.
@@ -102,7 +102,7 @@ impl Worker {
         }
         self.context.state.change(|state| {
             state.is_closed = true;
-            if state.ended.is_none() {
+            if state.exit_result.is_none() {
                 state.clean_up = Some(self.scope.shared.clean_ups.begin());
             }
         });
@@ -122,7 +122,8 @@ impl Worker {
         if thread::current().id() == self.thread {
             return Ok(());
         }
-        let ended = sleep([self.waiters()], deadline.0, || self.context.state.lock().ended.clone());
+        let ended =
+            sleep([self.waiters()], deadline.0, || self.context.state.lock().exit_result.clone());
         ended.unwrap_or_else(|| {
             let at = At::new("close", path);
             let error = if self.context.in_user_code.load(Ordering::SeqCst) {
@@ -155,7 +156,7 @@ impl WorkerContext {
     }
 
     /// Runs `work` as a call without a deadline. A close ends it as a cancel does.
-    pub(crate) fn until_closed<T>(
+    pub(crate) fn run_until_closed<T>(
         &self,
         client: &Client,
         op: &'static str,
@@ -171,7 +172,7 @@ impl WorkerContext {
     /// Records how a round ended, and backs off after a failure. Fails if no further round can
     /// succeed: the client is closed, or the session is gone and there is no next one (`may_renew`
     /// is false).
-    pub(crate) fn after_round(&self, round: Result<()>, may_renew: bool) -> Result<()> {
+    pub(crate) fn finish_round(&self, round: Result<()>, may_renew: bool) -> Result<()> {
         let error = match round {
             Ok(()) => {
                 self.state.lock().backoff = Duration::ZERO;
@@ -225,7 +226,7 @@ mod tests {
         let (sender, receiver) = channel();
         let worker = Worker::start("zk-test", &client, move |work| {
             for round in [Err(refused()), Err(refused()), Ok(())] {
-                work.after_round(round, true)?;
+                work.finish_round(round, true)?;
                 sender.send(work.state.lock().backoff).expect("the test waits");
             }
             Ok(())
@@ -244,9 +245,9 @@ mod tests {
         let worker = Worker::start("zk-test", &client, move |work| {
             work.state.lock().backoff = FAILURE_BACKOFF.max;
             sender.send(()).expect("the test waits");
-            work.after_round(Err(refused()), true)?;
+            work.finish_round(Err(refused()), true)?;
             assert!(work.is_closed());
-            work.after_round(Err(Error::Closed { sent: false, at: At::new("a", "") }), true)
+            work.finish_round(Err(Error::Closed { sent: false, at: At::new("a", "") }), true)
         });
         let worker = worker.expect("a thread");
         receiver.recv().expect("begins");

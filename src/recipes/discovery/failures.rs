@@ -29,7 +29,7 @@ pub(super) struct InstanceFailures {
 struct ErrorCount {
     /// A record with the same id but other data is another instance.
     instance: ServiceInstance,
-    since: Instant,
+    first_error_at: Instant,
     errors: u32,
 }
 
@@ -39,7 +39,7 @@ impl InstanceFailures {
     }
 
     /// Counts an error of this instance.
-    pub(super) fn note(&mut self, instance: &ServiceInstance, now: Instant) {
+    pub(super) fn note_error(&mut self, instance: &ServiceInstance, now: Instant) {
         let window = self.window;
         if self.swept_at.is_none_or(|swept_at| now.saturating_duration_since(swept_at) >= window) {
             self.counts.retain(|_, count| count.is_recent(window, now));
@@ -50,7 +50,8 @@ impl InstanceFailures {
                 count.errors = count.errors.saturating_add(1);
             }
             _ => {
-                let count = ErrorCount { instance: instance.clone(), since: now, errors: 1 };
+                let count =
+                    ErrorCount { instance: instance.clone(), first_error_at: now, errors: 1 };
                 self.counts.insert(instance.id.clone(), count);
             }
         }
@@ -74,7 +75,7 @@ impl Default for InstanceFailures {
 
 impl ErrorCount {
     fn is_recent(&self, window: Duration, now: Instant) -> bool {
-        now.saturating_duration_since(self.since) < window
+        now.saturating_duration_since(self.first_error_at) < window
     }
 }
 
@@ -101,14 +102,14 @@ mod tests {
         let now = Instant::now();
         let mut failures = InstanceFailures::default();
         assert!(failures.is_up(&one, now));
-        failures.note(&one, now);
+        failures.note_error(&one, now);
         assert!(failures.is_up(&one, now), "one error is not two");
-        failures.note(&other, now);
-        failures.note(&one, now + 29 * SECOND);
+        failures.note_error(&other, now);
+        failures.note_error(&one, now + 29 * SECOND);
         assert!(!failures.is_up(&one, now + 29 * SECOND));
         assert!(failures.is_up(&other, now + 29 * SECOND));
         let mut strict = InstanceFailures::new(1, SECOND);
-        strict.note(&one, now);
+        strict.note_error(&one, now);
         assert!(!strict.is_up(&one, now) && strict.is_up(&other, now));
     }
 
@@ -117,19 +118,19 @@ mod tests {
         let one = instance("1");
         let now = Instant::now();
         let mut failures = InstanceFailures::new(2, 10 * SECOND);
-        failures.note(&one, now);
-        failures.note(&one, now + 9 * SECOND);
+        failures.note_error(&one, now);
+        failures.note_error(&one, now + 9 * SECOND);
         let end = now + 10 * SECOND;
         assert!(!failures.is_up(&one, end - Duration::from_nanos(1)));
         assert!(failures.is_up(&one, end));
         // The next error is the first of another window.
-        failures.note(&one, end);
+        failures.note_error(&one, end);
         assert!(failures.is_up(&one, end));
-        failures.note(&one, end + SECOND);
+        failures.note_error(&one, end + SECOND);
         assert!(!failures.is_up(&one, end + 9 * SECOND));
         assert!(failures.is_up(&one, end + 10 * SECOND));
         // And nothing is kept of those that nobody asks any more.
-        failures.note(&instance("2"), end + 99 * SECOND);
+        failures.note_error(&instance("2"), end + 99 * SECOND);
         assert_eq!(failures.counts.len(), 1);
     }
 
@@ -139,12 +140,12 @@ mod tests {
         let now = Instant::now();
         let new = instance("1").address("h8");
         let mut failures = InstanceFailures::new(2, SECOND);
-        failures.note(&old, now);
-        failures.note(&old, now);
+        failures.note_error(&old, now);
+        failures.note_error(&old, now);
         assert!(!failures.is_up(&old, now) && failures.is_up(&new, now));
-        failures.note(&new, now);
+        failures.note_error(&new, now);
         assert!(failures.is_up(&new, now), "its first error");
-        failures.note(&new, now);
+        failures.note_error(&new, now);
         assert!(!failures.is_up(&new, now));
     }
 
@@ -154,10 +155,10 @@ mod tests {
         let now = Instant::now();
         let mut never_up = InstanceFailures::new(0, Duration::MAX);
         assert!(never_up.is_up(&one, now), "nothing is known of it");
-        never_up.note(&one, now);
+        never_up.note_error(&one, now);
         assert!(!never_up.is_up(&one, now + 1_000_000 * SECOND));
         let mut never_down = InstanceFailures::new(1, Duration::ZERO);
-        never_down.note(&one, now);
+        never_down.note_error(&one, now);
         assert!(never_down.is_up(&one, now));
     }
 }

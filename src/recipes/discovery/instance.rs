@@ -70,7 +70,7 @@ impl ServiceInstance {
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            id: NameStyle::Kazoo.unique(""),
+            id: NameStyle::Kazoo.unique_name(""),
             address: String::new(),
             port: None,
             ssl_port: None,
@@ -174,7 +174,7 @@ impl ServiceInstance {
 
     /// `None` if the data is not the record of an instance.
     pub(crate) fn decode(data: &[u8]) -> Option<Self> {
-        let members = json::object(std::str::from_utf8(data).ok()?)?;
+        let members = json::parse_object(std::str::from_utf8(data).ok()?)?;
         // Of two members with the same name the last counts, as in Jackson. Null counts as missing.
         let find = |name| {
             let known = members.iter().rev().find(|(known, _)| known == name).map(|(_, it)| it);
@@ -214,7 +214,7 @@ impl ServiceInstance {
             registered_ms: number("registrationTimeUTC")?.unwrap_or(0),
             kind: match text("serviceType")? {
                 None => ServiceKind::Dynamic,
-                Some(word) => ServiceKind::of(&word)?,
+                Some(word) => ServiceKind::from_wire_name(&word)?,
             },
             uri_spec: raw("uriSpec"),
             enabled: find("enabled") != Some(&Value::Other("false")),
@@ -235,7 +235,7 @@ impl ServiceKind {
         }
     }
 
-    fn of(word: &str) -> Option<Self> {
+    fn from_wire_name(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.wire_name() == word)
     }
 }

@@ -14,7 +14,7 @@ use crate::recipes::discovery::ServiceInstance;
 #[derive(Clone)]
 pub struct ServiceCache {
     cache: Cache,
-    parsed: Arc<Mutex<ParsedInstances>>,
+    parsed_instances: Arc<Mutex<ParsedInstances>>,
 }
 
 /// The instances that were parsed from the cache's nodes. Each node is parsed once for each change,
@@ -22,7 +22,7 @@ pub struct ServiceCache {
 #[derive(Default)]
 struct ParsedInstances {
     /// The cache's change counter at the last update; see [`Cache::changed_since`].
-    changes: u64,
+    change_counter: u64,
     /// The sorted paths of the nodes whose data is an instance.
     paths: Vec<Arc<str>>,
     /// The instances, in the same order. An update copies the list only while a picker uses it.
@@ -31,7 +31,7 @@ struct ParsedInstances {
 
 impl ServiceCache {
     pub(super) fn new(cache: Cache) -> Self {
-        Self { cache, parsed: Arc::default() }
+        Self { cache, parsed_instances: Arc::default() }
     }
 
     /// Returns the instances, in the order of their ids, including those that are not enabled.
@@ -47,10 +47,13 @@ impl ServiceCache {
 
     /// Returns the instances without copying them.
     pub(super) fn shared_instances(&self) -> Arc<Vec<Arc<ServiceInstance>>> {
-        let mut parsed = self.parsed.lock();
+        let mut parsed = self.parsed_instances.lock();
         // If a node changes before the snapshot is taken, the next call parses it once more.
-        let changed = self.cache.changed_since(&mut parsed.changes).unwrap_or_else(|| {
-            *parsed = ParsedInstances { changes: parsed.changes, ..ParsedInstances::default() };
+        let changed = self.cache.changed_since(&mut parsed.change_counter).unwrap_or_else(|| {
+            *parsed = ParsedInstances {
+                change_counter: parsed.change_counter,
+                ..ParsedInstances::default()
+            };
             self.cache.snapshot().into_iter().map(|(path, node)| (path, Some(node))).collect()
         });
         for (path, node) in changed {

@@ -137,7 +137,7 @@ impl Discovery {
     /// # Errors
     /// See [`register`](Self::register).
     pub fn try_register(&self, instance: &ServiceInstance) -> Result<Option<Registration>> {
-        let kept = self.node("try_register", instance)?.try_keep_as("try_register")?;
+        let kept = self.instance_node("try_register", instance)?.try_keep_as("try_register")?;
         Ok(kept.map(|kept| Registration::new(instance, kept)))
     }
 
@@ -147,7 +147,10 @@ impl Discovery {
     /// # Errors
     /// [`Error::Invalid`] as for [`register`](Self::register), [`Error::Closed`].
     pub fn start_registration(&self, instance: &ServiceInstance) -> Result<Registration> {
-        Ok(Registration::new(instance, self.node("start_registration", instance)?.start()?))
+        Ok(Registration::new(
+            instance,
+            self.instance_node("start_registration", instance)?.start()?,
+        ))
     }
 
     /// Ends all current waits of [`register`](Self::register) on this handle and its clones.
@@ -171,7 +174,7 @@ impl Discovery {
     /// * The errors that every call can return. For a service that was never registered, the list
     ///   is empty.
     pub fn instances(&self, service: &str) -> Result<Vec<ServiceInstance>> {
-        let target = self.below("instances", &[service])?;
+        let target = self.descendant_target("instances", &[service])?;
         let records = children::read(&target, "instances", |_| true)?;
         Ok(records.iter().filter_map(|record| ServiceInstance::decode(&record.data)).collect())
     }
@@ -184,7 +187,7 @@ impl Discovery {
     /// * [`RecipeError::Unreadable`] if the node does not hold the record of an instance.
     /// * The errors that every call can return.
     pub fn instance(&self, service: &str, id: &str) -> Result<Option<ServiceInstance>> {
-        let target = self.below("instance", &[service, id])?;
+        let target = self.descendant_target("instance", &[service, id])?;
         target.run(target.deadline(), "instance", |call| {
             match call.read(&target.client, op::GetData::new(&*target.path)) {
                 Err(error) if error.is_no_node() => Ok(None),
@@ -203,7 +206,7 @@ impl Discovery {
     /// * [`Error::Invalid`] if `service` is not a legal name of a node.
     /// * Those of [`Cache::open`].
     pub fn open_cache(&self, service: &str) -> Result<ServiceCache> {
-        let service = self.below("open_cache", &[service])?;
+        let service = self.descendant_target("open_cache", &[service])?;
         Cache::open(&service.client, &service.path).map(ServiceCache::new)
     }
 
@@ -213,7 +216,7 @@ impl Discovery {
     /// # Errors
     /// [`Error::Invalid`] if `service` is not a legal name of a node, [`Error::Closed`].
     pub fn start_cache(&self, service: &str) -> Result<ServiceCache> {
-        let service = self.below("start_cache", &[service])?;
+        let service = self.descendant_target("start_cache", &[service])?;
         Cache::start(&service.client, &service.path).map(ServiceCache::new)
     }
 
@@ -222,12 +225,16 @@ impl Discovery {
         instance: &ServiceInstance,
         deadline: Deadline,
     ) -> Result<Registration> {
-        let kept = self.node("register", instance)?.keep_as("register", deadline)?;
+        let kept = self.instance_node("register", instance)?.keep_as("register", deadline)?;
         Ok(Registration::new(instance, kept))
     }
 
-    fn node(&self, op: &'static str, instance: &ServiceInstance) -> Result<PersistentNode> {
-        let target = self.below(op, &[&instance.name, &instance.id])?;
+    fn instance_node(
+        &self,
+        op: &'static str,
+        instance: &ServiceInstance,
+    ) -> Result<PersistentNode> {
+        let target = self.descendant_target(op, &[&instance.name, &instance.id])?;
         let invalid = |why: &str| Error::invalid(op, &target.path, why);
         let record = instance.encode().map_err(invalid)?;
         let node = || PersistentNode::of(target.clone(), record.as_bytes().into());
@@ -241,10 +248,10 @@ impl Discovery {
     }
 
     /// Returns the target of a service, or of one of its instances.
-    fn below(&self, op: &'static str, names: &[&str]) -> Result<Target> {
+    fn descendant_target(&self, op: &'static str, names: &[&str]) -> Result<Target> {
         names
             .iter()
-            .try_fold(self.target.clone(), |target, name| children::child(&target, op, name))
+            .try_fold(self.target.clone(), |target, name| children::child_target(&target, op, name))
     }
 }
 

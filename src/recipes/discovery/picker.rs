@@ -52,22 +52,22 @@ enum Strategy {
 impl Picker {
     /// Picks a random instance each time.
     pub fn random(cache: impl Borrow<ServiceCache>) -> Self {
-        Self::of(cache.borrow().clone(), Strategy::Random)
+        Self::with_strategy(cache.borrow().clone(), Strategy::Random)
     }
 
     /// Picks one instance after the other, in the order of their ids.
     pub fn round_robin(cache: impl Borrow<ServiceCache>) -> Self {
         // Processes that start together must not all begin with the same instance.
         let first = AtomicUsize::new(fastrand::usize(..));
-        Self::of(cache.borrow().clone(), Strategy::RoundRobin(first))
+        Self::with_strategy(cache.borrow().clone(), Strategy::RoundRobin(first))
     }
 
     /// Picks a random instance, and the same one again while it is registered and not down.
     pub fn sticky(cache: impl Borrow<ServiceCache>) -> Self {
-        Self::of(cache.borrow().clone(), Strategy::Sticky(Mutex::default()))
+        Self::with_strategy(cache.borrow().clone(), Strategy::Sticky(Mutex::default()))
     }
 
-    fn of(cache: ServiceCache, strategy: Strategy) -> Self {
+    fn with_strategy(cache: ServiceCache, strategy: Strategy) -> Self {
         Self { cache, strategy, failures: Mutex::default() }
     }
 
@@ -82,7 +82,7 @@ impl Picker {
     /// Reports that this instance did not respond, or not correctly. An instance that is registered
     /// again with other data counts as a new one.
     pub fn note_error(&self, instance: &ServiceInstance) {
-        self.failures.lock().note(instance, Instant::now());
+        self.failures.lock().note_error(instance, Instant::now());
     }
 
     /// Whether the list of instances is up to date; see [`ServiceCache::is_fresh`]. If it is not,

@@ -17,12 +17,12 @@ use crate::recipes::membership::persistent_node::KeptNode;
 #[must_use = "dropping the registration removes the instance"]
 pub struct Registration {
     instance: ServiceInstance,
-    kept: KeptNode,
+    node: KeptNode,
 }
 
 impl Registration {
-    pub(super) fn new(instance: &ServiceInstance, kept: KeptNode) -> Self {
-        Self { instance: instance.clone(), kept }
+    pub(super) fn new(instance: &ServiceInstance, node: KeptNode) -> Self {
+        Self { instance: instance.clone(), node }
     }
 
     /// Returns the registered instance.
@@ -38,13 +38,13 @@ impl Registration {
     ///   `uri_spec` is not JSON.
     /// * Those of [`KeptNode::set_data`].
     pub fn update(&mut self, instance: &ServiceInstance) -> Result<()> {
-        let invalid = |why: &str| Error::invalid("update", self.kept.path(), why);
+        let invalid = |why: &str| Error::invalid("update", self.node.path(), why);
         let known = &self.instance;
         if (&instance.name, &instance.id, instance.kind) != (&known.name, &known.id, known.kind) {
             return Err(invalid("the name, the id or the kind differs"));
         }
         let record = instance.encode().map_err(invalid)?;
-        let updated = self.kept.set_data(record);
+        let updated = self.node.set_data(record);
         // A write without a reply continues in the background, so only a refusal keeps the old
         // instance.
         if !matches!(updated, Err(Error::Refused { .. } | Error::Invalid { .. })) {
@@ -58,7 +58,7 @@ impl Registration {
     /// # Errors
     /// See [`KeptNode::close`].
     pub fn unregister(self) -> Result<()> {
-        self.kept.close_as("unregister")
+        self.node.close_as("unregister")
     }
 }
 
@@ -66,12 +66,12 @@ impl Deref for Registration {
     type Target = KeptNode;
 
     fn deref(&self) -> &KeptNode {
-        &self.kept
+        &self.node
     }
 }
 
 impl fmt::Debug for Registration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Registration").field(&self.kept).finish()
+        f.debug_tuple("Registration").field(&self.node).finish()
     }
 }

@@ -11,7 +11,7 @@ use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::io::logging::client_log;
 use crate::io::session_lease::Loss;
-use crate::recipes::common::protected_node::ProtectedNode;
+use crate::recipes::common::protected_node::{HandOverOutcome, ProtectedNode};
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::common::worker::{Worker, WorkerContext};
@@ -76,8 +76,8 @@ pub enum CloseMode {
 }
 
 struct LatchState {
-    is_silent: AtomicBool,
-    stop: Arc<StopRequest>,
+    closes_silently: AtomicBool,
+    stop_request: Arc<StopRequest>,
     leadership: Waitable<Option<Arc<Leadership>>>,
 }
 
@@ -89,8 +89,8 @@ impl Latch {
         let queue = LockQueue { target: queue.target.with_own_cancel(), ..queue };
         let state = Arc::new(LatchState {
             // A drop closes the latch silently.
-            is_silent: AtomicBool::new(true),
-            stop: Arc::default(),
+            closes_silently: AtomicBool::new(true),
+            stop_request: Arc::default(),
             leadership: Waitable::default(),
         });
         let thread_state = state.clone();
@@ -171,7 +171,7 @@ impl Latch {
     }
 
     fn close_until(&self, mode: CloseMode, deadline: Deadline) -> Result<()> {
-        self.state.is_silent.store(mode == CloseMode::Silent, Ordering::SeqCst);
+        self.state.closes_silently.store(mode == CloseMode::Silent, Ordering::SeqCst);
         self.stop();
         self.worker.wait_end(deadline, "the listener", self.path())
     }
@@ -184,7 +184,7 @@ impl Latch {
         // Close the worker first, or its thread would treat the stop as a loss, and begin another
         // term.
         self.worker.close();
-        self.state.stop.request();
+        self.state.stop_request.request();
     }
 }
 
@@ -205,8 +205,9 @@ impl LatchState {
         let mut old_nodes = Vec::new();
         let closed = self.run_terms(queue, work, &mut old_nodes, listener);
         let deadline = queue.target.deadline();
-        let release =
-            |node: &ProtectedNode| ignore_lost(node.release(deadline, "close", |_| false));
+        let release = |node: &ProtectedNode| {
+            ignore_lost(node.release(deadline, "close", |_| HandOverOutcome::MustDelete))
+        };
         closed.and_then(|()| old_nodes.iter().try_for_each(release))
     }
 
@@ -226,10 +227,10 @@ impl LatchState {
                 client_log!(Warn, client.label(), "{path}: the listener of the latch panicked");
             }
         };
-        let may_renew = queue.target.may_renew();
+        let may_renew = queue.target.may_renew_session();
         while !work.is_closed() {
             let mut candidate = None;
-            let elected = work.until_closed(client, "latch", path, |call| {
+            let elected = work.run_until_closed(client, "latch", path, |call| {
                 call.in_a_session(client, |session| {
                     campaign(queue, session, &mut candidate, old_nodes, call)
                 })
@@ -253,19 +254,19 @@ impl LatchState {
                             "{path}: cannot run for the election: {error}"
                         );
                     }
-                    work.after_round(Err(error), may_renew)?;
+                    work.finish_round(Err(error), may_renew)?;
                     continue;
                 }
             };
-            work.after_round(Ok(()), may_renew)?;
+            work.finish_round(Ok(()), may_renew)?;
             // Set the watch before the listener is called, because it may run for the whole term.
-            leadership.held().watch();
-            leadership.held().lose_at(self.stop.clone(), Loss::LatchClosed);
+            leadership.held_node().watch();
+            leadership.held_node().set_loss_signal(self.stop_request.clone(), Loss::LatchClosed);
             self.set_leadership(Some(leadership.clone()));
             notify(Some(&leadership));
             leadership.wait_lost(Duration::MAX);
             self.set_leadership(None);
-            if !(work.is_closed() && self.is_silent.load(Ordering::SeqCst)) {
+            if !(work.is_closed() && self.closes_silently.load(Ordering::SeqCst)) {
                 notify(None);
             }
             let node = leadership.own_node().clone();
@@ -296,12 +297,12 @@ fn campaign(
     call: &Call<'_>,
 ) -> Result<Hold> {
     *candidate = None;
-    forget_deleted(old_nodes, call)?;
+    prune_deleted(old_nodes, call)?;
     loop {
         *candidate = None;
         // While a server can reply, a close lets the create finish, so that the node is known.
         let (node, listed) =
-            ProtectedNode::create(session, &queue.new_node(), &call.deferring_cancel())?;
+            ProtectedNode::create(session, &queue.node_options(), &call.deferring_cancel())?;
         let is_elected = queue.wait_for_turn(candidate.insert(Hold::new(node)), listed, call)?;
         if let Some(hold) = candidate.take_if(|_| is_elected) {
             // The old nodes are gone, or they would be ahead of this node in the queue.
@@ -312,7 +313,7 @@ fn campaign(
 }
 
 /// Removes the nodes that no longer exist.
-fn forget_deleted(nodes: &mut Vec<ProtectedNode>, call: &Call<'_>) -> Result<()> {
+fn prune_deleted(nodes: &mut Vec<ProtectedNode>, call: &Call<'_>) -> Result<()> {
     nodes.retain(|node| node.session.is_alive());
     while let Some(node) = nodes.last() {
         if call.exists(&node.session, &node.path)?.exists() {

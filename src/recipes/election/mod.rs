@@ -125,7 +125,7 @@ pub use observer::Observer;
 pub struct Election {
     queue: LockQueue,
     /// The stop request that the next `cancel` sends to the leaders in `run` and `run_again`.
-    stop: Arc<Mutex<Arc<StopRequest>>>,
+    next_stop_request: Arc<Mutex<Arc<StopRequest>>>,
 }
 
 impl Election {
@@ -135,7 +135,7 @@ impl Election {
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
         let queue = LockQueue::new(client, path, ContenderRole::Candidate, "election")?;
-        Ok(Self { queue, stop: Arc::default() })
+        Ok(Self { queue, next_stop_request: Arc::default() })
     }
 
     /// Sets the identifier that [`contenders`](Self::contenders), [`leader`](Self::leader) and
@@ -211,9 +211,9 @@ impl Election {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     pub fn run<T>(&self, lead: impl FnOnce(&Leadership) -> T) -> Result<T> {
-        let stop = self.stop.lock().clone();
+        let stop = self.next_stop_request.lock().clone();
         let leadership = self.campaign()?;
-        leadership.held().stop_at(stop);
+        leadership.held_node().set_stop_signal(stop);
         let result = lead(&leadership);
         // If this fails, the resignation goes on in the background, or the leadership was lost.
         let _ = leadership.resign();
@@ -249,10 +249,10 @@ impl Election {
     pub fn run_again<T>(&self, mut lead: impl FnMut(&Leadership) -> ControlFlow<T>) -> Result<T> {
         // One call for all terms, so that a cancel between two of them is noticed.
         self.queue.target.run(Deadline::NEVER, "run_again", |call| {
-            let stop = self.stop.lock().clone();
+            let stop = self.next_stop_request.lock().clone();
             loop {
                 let leadership = Leadership(self.queue.acquire_in_call(call)?);
-                leadership.held().stop_at(stop.clone());
+                leadership.held_node().set_stop_signal(stop.clone());
                 let result = lead(&leadership);
                 let _ = leadership.resign();
                 if let ControlFlow::Break(result) = result {
@@ -281,7 +281,7 @@ impl Election {
     pub fn cancel(&self) {
         // Hold the lock, so that a `run_again` that begins now gets both the cancel and the stop
         // request, or neither.
-        let mut stop = self.stop.lock();
+        let mut stop = self.next_stop_request.lock();
         self.queue.target.cancel();
         std::mem::take(&mut *stop).request();
     }
@@ -356,7 +356,7 @@ impl Leadership {
                 Err(error) if error.is_no_node() => {
                     // Whatever became of a lost attempt, the node is gone.
                     call.note_not_applied();
-                    self.0.held().deletion().report();
+                    self.0.held_node().deletion().report();
                     Err(call.error(RecipeError::NotHeld))
                 }
                 set => set.map(drop),

@@ -12,10 +12,10 @@ use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::freshness::{Freshness, StateRead};
-use crate::recipes::common::protected_node::watch_other;
+use crate::recipes::common::protected_node::watch_other_node;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::queue::{Contender, LockQueue};
-use crate::recipes::lock::who_holds::{self, Decision};
+use crate::recipes::lock::who_holds::{self, LockDecision};
 use crate::recipes::watch::try_recv::TryRecv;
 
 /// Reports the leader of an [`Election`](crate::recipes::Election), and every change.
@@ -51,7 +51,7 @@ pub struct Observer {
 #[derive(Default)]
 struct LastSeen {
     /// The leader that was returned last; `None` before the first.
-    reported: Option<Option<Contender>>,
+    reported_leader: Option<Option<Contender>>,
     /// Fires when the leader may have changed.
     watch: Option<Watch>,
     /// `None` before the first read.
@@ -137,8 +137,8 @@ impl Observer {
                     last_seen.watch = Some(watch);
                     last_seen.reread =
                         Some(session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect));
-                    if last_seen.reported.as_ref() != Some(&leader) {
-                        last_seen.reported = Some(leader.clone());
+                    if last_seen.reported_leader.as_ref() != Some(&leader) {
+                        last_seen.reported_leader = Some(leader.clone());
                         return Ok(leader);
                     }
                 }
@@ -175,7 +175,7 @@ fn watch_leader(
         };
     };
     // No later candidate can come before the leader, so its own node is all that has to be watched.
-    let watched = watch_other(session, path, name, call)?;
+    let watched = watch_other_node(session, path, name, call)?;
     Ok(watched.map(|(leader, watch)| (Some(Contender::of(leader)), watch)))
 }
 
@@ -183,7 +183,7 @@ pub(super) fn leader_among<'c>(queue: &LockQueue, children: &'c ChildNames) -> O
     let first = who_holds::ordered(children, queue.role.listed_patterns()).first().copied()?;
     // A candidate whose number is exhausted never leads.
     let decision = who_holds::decide(children, first, queue.role.rivals(), 1);
-    if decision == Decision::Held { Some(first) } else { None }
+    if decision == LockDecision::Held { Some(first) } else { None }
 }
 
 impl fmt::Debug for Observer {

@@ -27,24 +27,24 @@ pub struct HeldLease {
     record: Vec<u8>,
     end: Instant,
     /// How often the handle had released a lease when this guard was created.
-    releases: u64,
+    release_count: u64,
 }
 
 impl HeldLease {
     pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Instant) -> Self {
-        let releases = {
+        let release_count = {
             let mut history = lease.history();
             history.end = Some(end);
-            history.releases
+            history.release_count
         };
-        Self { lease, fence, record, end, releases }
+        Self { lease, fence, record, end, release_count }
     }
 
     /// Whether the lease is still running. This is calculated from the leader's clock when the
     /// lease was acquired, and the time that has passed in this process since. It does not ask a
     /// server. It returns false once a later guard of the same handle has released the lease.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.end && self.lease.history().releases == self.releases
+        Instant::now() < self.end && self.lease.history().release_count == self.release_count
     }
 
     /// Returns the end of the lease.
@@ -122,7 +122,7 @@ impl HeldLease {
         }
         let queue = &self.lease.queue;
         let mut is_unsure = false;
-        queue.while_held(call, |lock| match self.delete(&lock, call) {
+        queue.while_held(call, |lock| match self.delete_record(&lock, call) {
             Err(error) if queue.target.client.scope().is_retryable(&error) => {
                 is_unsure |= error.applied() == Applied::Unknown;
                 Ok(None)
@@ -136,19 +136,19 @@ impl HeldLease {
     }
 
     /// Deletes the record. Returns false if it is gone, or belongs to another holder.
-    fn delete(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
-        let node = self.lease.node();
+    fn delete_record(&self, lock: &Hold, call: &Call<'_>) -> Result<bool> {
+        let node = self.lease.record_path();
         let session = lock.session();
         let (data, stat) = match call.read(session, op::GetData::new(node.as_str())) {
             Err(error) if error.is_no_node() => return Ok(false),
             read => read?,
         };
-        if !self.owns(&data, &stat, lock, call)? {
+        if !self.owns_record(&data, &stat, lock, call)? {
             return Ok(false);
         }
         let mut history = self.lease.history();
         history.end = None;
-        history.releases += 1;
+        history.release_count += 1;
         drop(history);
         let delete =
             Transaction::new().check(lock.path(), Version::Any).delete(node.as_str(), stat.version);
@@ -157,7 +157,7 @@ impl HeldLease {
 
     /// Whether this is the guard's record. A copy counts too: when the lock's sequence numbers are
     /// used up, the parent and the record are created again in one transaction.
-    pub(super) fn owns(
+    pub(super) fn owns_record(
         &self,
         data: &[u8],
         stat: &Stat,

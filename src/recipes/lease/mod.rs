@@ -129,7 +129,7 @@ pub struct Lease {
 struct LeaseHistory {
     /// The end of the lease that was acquired last, unless it was released.
     end: Option<Instant>,
-    releases: u64,
+    release_count: u64,
 }
 
 /// The holder of a [`Lease`].
@@ -163,7 +163,7 @@ impl Lease {
     /// second or more than a hundred years.
     pub fn new(client: &Client, path: &str, duration: Duration) -> Result<Self> {
         let queue = LockQueue::new(client, path, ContenderRole::Lock, "lease")?;
-        let queue = LockQueue { record: Some(RECORD_NODE), ..queue };
+        let queue = LockQueue { record_child: Some(RECORD_NODE), ..queue };
         if duration < Duration::from_secs(1) || duration > MAX_DURATION {
             return Err(Error::invalid("lease", path, "less than 1 s, or more than 100 years"));
         }
@@ -178,7 +178,7 @@ impl Lease {
     /// have it.
     pub fn identifier(mut self, identifier: impl AsRef<str>) -> Self {
         self.identifier = match identifier.as_ref() {
-            "" => NameStyle::Kazoo.unique(""),
+            "" => NameStyle::Kazoo.unique_name(""),
             identifier => identifier.to_owned(),
         };
         self.queue = self.queue.identifier(&self.identifier);
@@ -264,7 +264,7 @@ impl Lease {
     }
 
     fn read_holder(&self, call: &Call<'_>) -> Result<Option<LeaseHolder>> {
-        match call.read(&self.queue.target.client, op::GetData::new(self.node())) {
+        match call.read(&self.queue.target.client, op::GetData::new(self.record_path())) {
             Err(error) if error.is_no_node() => Ok(None),
             read => {
                 let (data, stat) = read?;
@@ -287,7 +287,7 @@ impl Lease {
         self.queue.target.run(deadline, (op, "the lease"), work)
     }
 
-    fn node(&self) -> String {
+    fn record_path(&self) -> String {
         self.queue.target.below(RECORD_NODE)
     }
 }
@@ -313,7 +313,7 @@ fn is_conflict(error: &Error) -> bool {
 fn parse_record(data: &[u8], call: &Call<'_>) -> Result<Option<LeaseRecord>> {
     match LeaseRecord::decode(data) {
         Ok(record) => Ok(Some(record)),
-        Err(RecordError::Foreign) => Ok(None),
+        Err(RecordError::UnknownVersion) => Ok(None),
         Err(RecordError::Unreadable) => Err(call.error(RecipeError::Unreadable)),
     }
 }

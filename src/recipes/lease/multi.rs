@@ -13,7 +13,7 @@ use crate::path;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
 use crate::recipes::lease::record::LeaseRecord;
-use crate::recipes::lease::take::millis;
+use crate::recipes::lease::take::saturating_millis;
 use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 
 /// A lease for up to N holders at a time. Each holder takes the first free slot.
@@ -38,8 +38,8 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 pub struct MultiLease {
     target: Target,
     /// The lease of slot 0, from which the other leases are made when they are needed.
-    first: Lease,
-    count: u32,
+    first_slot: Lease,
+    slot_count: u32,
 }
 
 impl MultiLease {
@@ -52,18 +52,22 @@ impl MultiLease {
             return Err(Error::invalid("lease", path, "the count is 0"));
         }
         let first = Lease::new(client, &path::join(path, "0"), duration)?;
-        Ok(Self { target: first.queue.target.at(path.to_owned()), first, count })
+        Ok(Self {
+            target: first.queue.target.at(path.to_owned()),
+            first_slot: first,
+            slot_count: count,
+        })
     }
 
     /// See [`Lease::identifier`].
     pub fn identifier(mut self, identifier: impl AsRef<str>) -> Self {
-        self.first = self.first.identifier(identifier);
+        self.first_slot = self.first_slot.identifier(identifier);
         self
     }
 
     /// See [`Lease::acl`].
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
-        self.first = self.first.acl(acl);
+        self.first_slot = self.first_slot.acl(acl);
         self
     }
 
@@ -96,7 +100,7 @@ impl MultiLease {
     /// See [`Lease::try_acquire`].
     pub fn try_acquire(&self) -> Result<Option<HeldLease>> {
         self.target.run(self.target.deadline(), ("try_acquire", "the lease"), |call| {
-            for lease in self.leases(call)? {
+            for lease in self.leases_to_try(call)? {
                 if let Ok(held) = lease.take(None, false, call)? {
                     return Ok(Some(held));
                 }
@@ -113,13 +117,13 @@ impl MultiLease {
 
     fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<HeldLease> {
         let task = (op, "one of the leases");
-        self.target.run(deadline, task, |call| acquire_first(call, || self.leases(call)))
+        self.target.run(deadline, task, |call| acquire_first(call, || self.leases_to_try(call)))
     }
 
     /// Returns the leases in the order in which to try them. The holder's own lease goes first, so
     /// that a renewal does not take a second slot. The running leases of other holders go last,
     /// because each attempt costs round trips.
-    fn leases(&self, call: &Call<'_>) -> Result<impl Iterator<Item = Lease> + '_> {
+    fn leases_to_try(&self, call: &Call<'_>) -> Result<impl Iterator<Item = Lease> + '_> {
         // An earlier process of this holder may have taken a lease a moment ago.
         let mut records = call.read_after_sync(&self.target.client, || self.read_records(call))?;
         let own = records.iter().find(|(_, record)| self.is_own(record));
@@ -131,27 +135,34 @@ impl MultiLease {
         let mut now_ms = i64::MAX;
         // Derive the leader's clock from the end of the first lease and the time that it has left.
         if let Some(end_ms) = first_end {
-            if let Some((_, end)) = self.first.find_other_holder(call)? {
-                now_ms =
-                    end_ms.saturating_sub(millis(end.saturating_duration_since(Instant::now())));
+            if let Some((_, end)) = self.first_slot.find_other_holder(call)? {
+                now_ms = end_ms.saturating_sub(saturating_millis(
+                    end.saturating_duration_since(Instant::now()),
+                ));
             }
         }
         records.retain(|_, record| record.end * 1000 > now_ms);
         let running: Vec<_> = records.keys().copied().collect();
-        let free = (0..self.count).filter(move |slot| !records.contains_key(slot));
-        Ok(own.into_iter().chain(free).chain(running).map(|slot| self.lease(slot)))
+        let free = (0..self.slot_count).filter(move |slot| !records.contains_key(slot));
+        Ok(own.into_iter().chain(free).chain(running).map(|slot| self.lease_in_slot(slot)))
     }
 
     /// Returns the records by their slots, up to this holder's record.
     fn read_records(&self, call: &Call<'_>) -> Result<BTreeMap<u32, LeaseRecord>> {
         let mut records = BTreeMap::new();
-        for first in (0..self.count).step_by(READ_BATCH_LEN) {
+        for first in (0..self.slot_count).step_by(READ_BATCH_LEN) {
             let has_own = call.repeat(&self.target.client, Repeat::Read, |client| {
                 let submit = |slot| {
-                    Ok((slot, call.submit(client, op::GetData::new(self.lease(slot).node()))?))
+                    Ok((
+                        slot,
+                        call.submit(
+                            client,
+                            op::GetData::new(self.lease_in_slot(slot).record_path()),
+                        )?,
+                    ))
                 };
                 let reads: Result<Vec<_>> =
-                    (first..self.count).take(READ_BATCH_LEN).map(submit).collect();
+                    (first..self.slot_count).take(READ_BATCH_LEN).map(submit).collect();
                 for (slot, read) in reads? {
                     match call.wait(read) {
                         Err(error) if error.is_no_node() => {}
@@ -173,11 +184,11 @@ impl MultiLease {
     }
 
     fn is_own(&self, record: &LeaseRecord) -> bool {
-        record.holder == self.first.identifier
+        record.holder == self.first_slot.identifier
     }
 
-    fn lease(&self, slot: u32) -> Lease {
-        self.first.at(self.target.below(&slot.to_string()))
+    fn lease_in_slot(&self, slot: u32) -> Lease {
+        self.first_slot.at(self.target.below(&slot.to_string()))
     }
 }
 

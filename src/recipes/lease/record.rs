@@ -25,15 +25,15 @@ pub(super) struct LeaseRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RecordError {
     /// The record has a newer format version, and must not be changed.
-    Foreign,
+    UnknownVersion,
     Unreadable,
 }
 
 impl LeaseRecord {
     pub(super) fn encode(&self) -> String {
-        let mut text = format!("{{\"version\": {VERSION}, \"holder\": ");
+        let mut text = format!("{{\"version\": {FORMAT_VERSION}, \"holder\": ");
         json::write_text(&self.holder, &mut text);
-        let (year, month, day) = date(self.end.div_euclid(SECONDS_PER_DAY));
+        let (year, month, day) = date_from_days(self.end.div_euclid(SECONDS_PER_DAY));
         let second_of_day = self.end.rem_euclid(SECONDS_PER_DAY);
         let hour = second_of_day / 3600;
         let minute = second_of_day / 60 % 60;
@@ -48,12 +48,12 @@ impl LeaseRecord {
 
     pub(super) fn decode(data: &[u8]) -> Result<Self, RecordError> {
         let text = std::str::from_utf8(data).map_err(|_| RecordError::Unreadable)?;
-        let members = json::object(text).ok_or(RecordError::Unreadable)?;
+        let members = json::parse_object(text).ok_or(RecordError::Unreadable)?;
         // If two members have the same name, the last counts, as in Python.
         let find = |name| members.iter().rev().find(|(known, _)| known == name).map(|(_, it)| it);
         match find("version") {
-            Some(Value::Other(number)) if *number == VERSION => {}
-            Some(_) => return Err(RecordError::Foreign),
+            Some(Value::Other(number)) if *number == FORMAT_VERSION => {}
+            Some(_) => return Err(RecordError::UnknownVersion),
             None => return Err(RecordError::Unreadable),
         }
         let Some(Value::Text(holder)) = find("holder") else { return Err(RecordError::Unreadable) };
@@ -63,7 +63,7 @@ impl LeaseRecord {
     }
 }
 
-const VERSION: &str = "1";
+const FORMAT_VERSION: &str = "1";
 
 const SECONDS_PER_DAY: i64 = 24 * 3600;
 
@@ -118,7 +118,7 @@ fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
 }
 
 /// The year, month and day of a number of days since the epoch.
-fn date(days: i64) -> (i64, i64, i64) {
+fn date_from_days(days: i64) -> (i64, i64, i64) {
     // A year has 365 or 366 days, so the first guess is never too late, and at most a little too
     // early.
     let mut year = 1970 + days.div_euclid(if days < 0 { 365 } else { 366 });
@@ -179,7 +179,11 @@ mod tests {
     fn record_of_another_version_is_foreign_whatever_else_it_says() {
         for text in [r#"{"version": 2}"#, r#"{"version": "1", "holder": 3}"#, r#"{"version":null}"#]
         {
-            assert_eq!(LeaseRecord::decode(text.as_bytes()), Err(RecordError::Foreign), "{text}");
+            assert_eq!(
+                LeaseRecord::decode(text.as_bytes()),
+                Err(RecordError::UnknownVersion),
+                "{text}"
+            );
         }
     }
 
@@ -223,7 +227,7 @@ mod tests {
 
         #[test]
         fn days_and_dates_agree(days in -719_162_i64..2_932_896) {
-            let (year, month, day) = date(days);
+            let (year, month, day) = date_from_days(days);
             prop_assert_eq!(days_since_epoch(year, month, day), days);
             prop_assert!((1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day));
         }

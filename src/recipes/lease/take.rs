@@ -28,11 +28,11 @@ impl Lease {
         call: &Call<'_>,
     ) -> Result<Result<HeldLease, LeaseTaken>> {
         if let Some((fence, retry_at)) = self.find_other_holder(call)? {
-            return self.taken_until(fence, retry_at, sets_watch, call).map(Err);
+            return self.describe_other_lease(fence, retry_at, sets_watch, call).map(Err);
         }
-        let mut lost = None;
+        let mut lost_write = None;
         let taken = self.queue.while_held(call, |lock| {
-            match self.take_under_lock(&lock, renewed, &mut lost, sets_watch, call) {
+            match self.take_under_lock(&lock, renewed, &mut lost_write, sets_watch, call) {
                 // The renewal may have been done. Another attempt would see the new fence, and
                 // conclude that another client has the lease.
                 Err(error @ Error::SessionExpired { .. }) if renewed.is_some() => {
@@ -60,13 +60,15 @@ impl Lease {
                 LeaseRecord::decode(data).ok().filter(|record| record.holder != self.identifier);
             record.map(|record| record.end * 1000)
         };
-        match call.read_after_sync(client, || call.read(client, op::GetData::new(self.node()))) {
+        match call
+            .read_after_sync(client, || call.read(client, op::GetData::new(self.record_path())))
+        {
             Ok((data, _)) if end_of_other(&data).is_some() => {}
             Err(error) if !error.is_no_node() => return Err(error),
             _ => return Ok(None),
         }
         // This transaction only reads the leader's clock: it creates, writes and deletes a node.
-        let path = self.queue.target.below(&NameStyle::Kazoo.unique("__clock__"));
+        let path = self.queue.target.below(&NameStyle::Kazoo.unique_name("__clock__"));
         let create = op::Create::new(path.as_str()).acl(acl.iter().cloned());
         let stamp = Transaction::new().op(create).set_data(&*path, "", 0).delete(&*path, 1);
         let time = |results: Vec<OpResult>| Some(results.get(1)?.stat()?.mtime_ms);
@@ -81,7 +83,7 @@ impl Lease {
         &self,
         lock: &Hold,
         renewed: Option<&HeldLease>,
-        lost: &mut Option<LostWrite>,
+        lost_write: &mut Option<LostWrite>,
         sets_watch: bool,
         call: &Call<'_>,
     ) -> Result<Option<Result<HeldLease, LeaseTaken>>> {
@@ -93,9 +95,9 @@ impl Lease {
             let Some(current) = current else { return Ok(None) };
             call.note_not_applied();
             let fence = current.stat.map(|stat| stat.czxid);
-            if let Some(LostWrite { before, data, until }) = lost.take() {
+            if let Some(LostWrite { replaced_fence, data, until }) = lost_write.take() {
                 // The write whose reply was lost has been applied.
-                if fence != before && data == current.data {
+                if fence != replaced_fence && data == current.data {
                     return Ok(fence.map(|fence| Ok(self.new_guard(fence, data, until))));
                 }
             }
@@ -105,7 +107,7 @@ impl Lease {
             };
             let may_take = match (&record, renewed) {
                 (_, Some(renewed)) => match &current.stat {
-                    Some(stat) => renewed.owns(&current.data, stat, lock, call)?,
+                    Some(stat) => renewed.owns_record(&current.data, stat, lock, call)?,
                     None => false,
                 },
                 (None, None) => true,
@@ -117,22 +119,22 @@ impl Lease {
             if !may_take {
                 let end = record.flatten().map_or(i64::MAX, |record| record.end * 1000);
                 return self
-                    .taken_until(fence, current.instant_of(end), sets_watch, call)
+                    .describe_other_lease(fence, current.instant_of(end), sets_watch, call)
                     .map(|it| Some(Err(it)));
             }
             // Round down to the second, as Kazoo does, so that the lease is never longer than
             // requested.
-            let end_ms = current.now_ms.saturating_add(millis(self.duration));
+            let end_ms = current.now_ms.saturating_add(saturating_millis(self.duration));
             let record =
                 LeaseRecord { holder: self.identifier.clone(), end: end_ms.div_euclid(1000) };
             let until = current.instant_of(record.end * 1000);
             let data = record.encode().into_bytes();
-            match self.write(lock, &current, &data, call) {
+            match self.replace_record(lock, &current, &data, call) {
                 Ok(Some(fence)) => return Ok(Some(Ok(self.new_guard(fence, data, until)))),
                 Ok(None) => return Ok(None),
                 Err(error) if is_conflict(&error) => return Ok(None),
                 Err(error) if error.is_transient() => {
-                    *lost = Some(LostWrite { before: fence, data, until })
+                    *lost_write = Some(LostWrite { replaced_fence: fence, data, until })
                 }
                 Err(error) => return Err(error),
             }
@@ -148,7 +150,7 @@ impl Lease {
         time: impl Fn(O::Reply) -> Option<i64>,
         call: &Call<'_>,
     ) -> Result<Option<TimedRecord>> {
-        let node = self.node();
+        let node = self.record_path();
         call.repeat(client, Repeat::Read, |session| {
             let sent_at = Instant::now();
             let stamp = call.submit_auxiliary(session, stamp.clone())?;
@@ -167,14 +169,14 @@ impl Lease {
     }
 
     /// Replaces the record that was seen, and returns the fence of the new one.
-    fn write(
+    fn replace_record(
         &self,
         lock: &Hold,
         current: &TimedRecord,
         data: &[u8],
         call: &Call<'_>,
     ) -> Result<Option<i64>> {
-        let node = self.node();
+        let node = self.record_path();
         let mut change = Transaction::new().check(lock.path(), Version::Any);
         if let Some(stat) = current.stat {
             change = change.delete(node.as_str(), stat.version);
@@ -187,7 +189,7 @@ impl Lease {
 
     /// Returns what to wait for while the record with this `fence` holds the lease until
     /// `retry_at`.
-    fn taken_until(
+    fn describe_other_lease(
         &self,
         fence: Option<i64>,
         retry_at: Instant,
@@ -197,7 +199,7 @@ impl Lease {
         if !sets_watch {
             return Ok(LeaseTaken { retry_at, watch: None });
         }
-        let node = self.node();
+        let node = self.record_path();
         let read = |watcher| op::GetData::new(node.as_str()).watcher(watcher);
         match call.watch(&self.queue.target.client, read) {
             Ok(((_, stat), watch)) if Some(stat.czxid) == fence => {
@@ -267,7 +269,7 @@ impl TimedRecord {
 /// A record that was sent, and may have been written.
 struct LostWrite {
     /// The fence of the record that it replaces.
-    before: Option<i64>,
+    replaced_fence: Option<i64>,
     data: Vec<u8>,
     until: Instant,
 }
@@ -280,7 +282,7 @@ pub(super) struct LeaseTaken {
     watch: Option<Watch>,
 }
 
-pub(super) fn millis(duration: Duration) -> i64 {
+pub(super) fn saturating_millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 

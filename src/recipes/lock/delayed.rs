@@ -91,7 +91,7 @@ use crate::recipes::lock::queue::LockQueue;
 pub struct DelayedLock {
     queue: LockQueue,
     delay: Duration,
-    last_seen: Arc<Mutex<Option<SeenMarker>>>,
+    last_seen_marker: Arc<Mutex<Option<SeenMarker>>>,
 }
 
 /// A marker that a failed holder has left.
@@ -117,10 +117,13 @@ impl DelayedLock {
     ///
     /// [`cancel`](Self::cancel) on this handle does not affect clones of `lock`.
     pub fn new(lock: impl Borrow<Lock>, delay: Duration) -> Self {
-        let queue = lock.borrow().clone().queue();
-        let queue =
-            LockQueue { target: queue.target.with_own_cancel(), record: Some(MARKER), ..queue };
-        Self { queue, delay, last_seen: Arc::default() }
+        let queue = lock.borrow().clone().into_queue();
+        let queue = LockQueue {
+            target: queue.target.with_own_cancel(),
+            record_child: Some(MARKER_NODE),
+            ..queue
+        };
+        Self { queue, delay, last_seen_marker: Arc::default() }
     }
 
     /// Returns the lock's path.
@@ -197,7 +200,7 @@ impl DelayedLock {
     fn create_marker(&self, guard: &DelayedGuard, call: &Call<'_>) -> Result<MarkerWrite> {
         let acl = self.queue.target.acl.iter().cloned();
         let create = op::Create::new(&*guard.marker_path).data(&*guard.marker_data).acl(acl);
-        let create = guard.check_held().op(create);
+        let create = guard.transaction_if_held().op(create);
         match call.auxiliary().write(guard.session(), create, Repeat::Idempotent) {
             Ok(_) => Ok(MarkerWrite::Written),
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
@@ -239,8 +242,11 @@ impl DelayedLock {
         if call.wait_for_until(&[&watch], delay_end)? != WakeReason::Deadline {
             return Ok(MarkerWrite::Conflict);
         }
-        let set =
-            guard.check_held().set_data(&*guard.marker_path, &*guard.marker_data, stat.version);
+        let set = guard.transaction_if_held().set_data(
+            &*guard.marker_path,
+            &*guard.marker_data,
+            stat.version,
+        );
         match call.auxiliary().write(session, set, Repeat::Idempotent) {
             Ok(_) => Ok(MarkerWrite::Written),
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
@@ -257,11 +263,11 @@ impl DelayedLock {
     /// seen the marker before. Otherwise a caller that only tries, or gives up early, would never
     /// reach the end of the delay.
     fn delay_start(&self, mzxid: i64, acquired_at: Instant) -> Instant {
-        let mut last_seen = self.last_seen.lock();
-        match *last_seen {
+        let mut last_seen_marker = self.last_seen_marker.lock();
+        match *last_seen_marker {
             Some(seen) if seen.mzxid == mzxid => seen.delay_start,
             _ => {
-                *last_seen = Some(SeenMarker { mzxid, delay_start: acquired_at });
+                *last_seen_marker = Some(SeenMarker { mzxid, delay_start: acquired_at });
                 acquired_at
             }
         }
@@ -293,13 +299,13 @@ enum MarkerOwner {
 
 impl DelayedGuard {
     fn new(hold: Hold, lock: &DelayedLock) -> Self {
-        let marker_path = lock.queue.target.below(MARKER).into();
+        let marker_path = lock.queue.target.below(MARKER_NODE).into();
         let marker_data = format!("{:x} {}", hold.fence(), lock.delay.as_millis()).into();
         Self { hold, marker_path, marker_data, marker_owner: MarkerOwner::NotThisGuard }
     }
 
     /// Begins a transaction that succeeds only while the guard's node exists.
-    fn check_held(&self) -> Transaction<'_> {
+    fn transaction_if_held(&self) -> Transaction<'_> {
         Transaction::new().check(self.hold.path(), Version::Any)
     }
 
@@ -329,7 +335,7 @@ impl DelayedGuard {
             // An attempt that lost its reply has deleted both nodes, and any marker belongs to the
             // next holder. Or somebody has deleted the marker by hand.
             Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
-                self.hold.leave(call).map_err(Error::mark_maybe_applied)
+                self.hold.delete_node(call).map_err(Error::mark_maybe_applied)
             }
             Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
                 self.hold.own_node().delete(call)
@@ -338,7 +344,7 @@ impl DelayedGuard {
             Err(error) => return Err(error),
         };
         self.marker_owner = MarkerOwner::NotThisGuard;
-        self.hold.disarm();
+        self.hold.skip_delete_on_drop();
         released
     }
 }
@@ -356,7 +362,7 @@ impl Drop for DelayedGuard {
         if self.marker_owner == MarkerOwner::NotThisGuard {
             return;
         }
-        self.hold.disarm();
+        self.hold.skip_delete_on_drop();
         let background = Background::of(self.hold.session());
         let node = self.hold.path().to_owned();
         let marker = self.marker_path.clone();
@@ -416,7 +422,7 @@ fn parse_delay(marker: &[u8]) -> Option<Duration> {
 
 /// The name of the marker. Curator treats every child as a contender, so this name sorts behind all
 /// real contenders.
-const MARKER: &str = "lock-delay";
+const MARKER_NODE: &str = "lock-delay";
 
 impl fmt::Debug for DelayedLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -13,7 +13,7 @@ use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::session_lease::Loss;
 use crate::recipes::common::held_node::HeldNode;
-use crate::recipes::common::protected_node::ProtectedNode;
+use crate::recipes::common::protected_node::{HandOverOutcome, ProtectedNode};
 use crate::recipes::lock::hand_over::SiblingHandle;
 use crate::recipes::lock::revocation::Revocation;
 use crate::recipes::lock::sequencer::Sequencer;
@@ -46,9 +46,9 @@ use crate::recipes::lock::sequencer::Sequencer;
 pub struct Hold {
     own_node: ProtectedNode,
     /// Tracks the loss of the node. Its czxid is also the fence, except for a downgraded writer.
-    held: Box<HeldNode>,
+    held_node: Box<HeldNode>,
     /// Whether the drop leaves the node alone.
-    is_disarmed: bool,
+    skips_delete_on_drop: bool,
     /// The registration through which contenders of this client hand the lock over.
     pub(super) sibling: Option<Box<SiblingHandle>>,
     report: HoldReport,
@@ -56,11 +56,11 @@ pub struct Hold {
 
 impl Hold {
     pub(crate) fn new(own_node: ProtectedNode) -> Self {
-        let held = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
+        let held_node = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
         Self {
             own_node,
-            held: Box::new(held),
-            is_disarmed: false,
+            held_node: Box::new(held_node),
+            skips_delete_on_drop: false,
             sibling: None,
             report: HoldReport::default(),
         }
@@ -68,26 +68,26 @@ impl Hold {
 
     /// Reports to the monitors that the wait has ended with this hold.
     pub(super) fn report_acquired(&mut self, wait: &mut WaitReport) {
-        self.report = wait.acquired(self.session(), self.fence(), self.held.deletion());
+        self.report = wait.acquired(self.session(), self.fence(), self.held_node.deletion());
     }
 
     /// Sets the czxid of a node that has replaced an earlier node. The fence stays the czxid of the
     /// earlier node.
     pub(crate) fn with_czxid(mut self, czxid: i64) -> Self {
-        *self.held = HeldNode::new(self.session(), self.path(), czxid);
+        *self.held_node = HeldNode::new(self.session(), self.path(), czxid);
         self
     }
 
     /// Forgets earlier silences of the session. The session has survived them, and the lock was not
     /// held at the time.
-    pub(crate) fn refresh(&mut self) {
+    pub(crate) fn ignore_past_silence(&mut self) {
         self.own_node.session = self.own_node.session.with_current_lease();
-        self.held.session = self.own_node.session.clone();
+        self.held_node.session = self.own_node.session.clone();
     }
 
     /// Deletes the node, unless it is gone. After an error, the delete continues in the background.
-    pub(crate) fn leave(&mut self, call: &Call<'_>) -> Result<()> {
-        self.disarm();
+    pub(crate) fn delete_node(&mut self, call: &Call<'_>) -> Result<()> {
+        self.skip_delete_on_drop();
         match self.own_node.delete(call) {
             Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => Ok(()),
             left => left,
@@ -119,12 +119,12 @@ impl Hold {
     /// deadline also holds if the client's server is cut off from the leading server. It does not
     /// cover a deleted node. Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
-        self.held.poll_deadline()
+        self.held_node.poll_deadline()
     }
 
     /// Returns why the lock was lost, or `None` if it is held.
     pub fn lost(&self) -> Option<Loss> {
-        self.held.poll_loss()
+        self.held_node.poll_loss()
     }
 
     /// Waits up to `timeout` for the loss of the lock. Returns `None` if it is still held.
@@ -132,7 +132,7 @@ impl Hold {
     /// The first call sets a watch on the node, which stays as long as the guard. That costs one
     /// request, and one more every 20 s while the caller waits or polls.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        self.held.wait_lost(timeout)
+        self.held_node.wait_lost(timeout)
     }
 
     /// Whether the holder should end its work: the lock is lost, or the holder is asked to stop.
@@ -148,14 +148,14 @@ impl Hold {
     /// The request releases nothing, so the holder can finish its step, and its
     /// [transactions](Self::transaction) still succeed.
     pub fn should_stop(&self) -> bool {
-        self.held.poll_stop()
+        self.held_node.poll_stop()
     }
 
     /// Waits up to `timeout` until the holder [should stop](Self::should_stop), and returns whether
     /// it should. Use it to sleep between two steps. It watches the node as
     /// [`wait_lost`](Self::wait_lost) does.
     pub fn wait_stop(&self, timeout: Duration) -> bool {
-        self.held.wait_stop(timeout)
+        self.held_node.wait_stop(timeout)
     }
 
     /// Returns the path of the holder's node.
@@ -180,32 +180,37 @@ impl Hold {
         self.own_node.session.transaction().check_hold(
             self.path(),
             Version::Any,
-            self.held.deletion(),
+            self.held_node.deletion(),
         )
     }
 
     /// Returns a proof that this process holds the lock, which another process can check.
     pub fn sequencer(&self) -> Sequencer {
         let path = self.session().scope().chroot.to_server_path(self.path());
-        Sequencer::new(self.fence(), self.held.czxid(), path.into(), self.held.deletion().clone())
+        Sequencer::new(
+            self.fence(),
+            self.held_node.czxid(),
+            path.into(),
+            self.held_node.deletion().clone(),
+        )
     }
 
     pub(crate) fn own_node(&self) -> &ProtectedNode {
         &self.own_node
     }
 
-    pub(crate) fn held(&self) -> &HeldNode {
-        &self.held
+    pub(crate) fn held_node(&self) -> &HeldNode {
+        &self.held_node
     }
 
     /// Drops the hold without releasing anything.
-    pub(crate) fn forget(mut self) {
-        self.disarm();
+    pub(crate) fn drop_without_release(mut self) {
+        self.skip_delete_on_drop();
     }
 
     /// Keeps the drop from releasing anything.
-    pub(crate) fn disarm(&mut self) {
-        self.is_disarmed = true;
+    pub(crate) fn skip_delete_on_drop(&mut self) {
+        self.skips_delete_on_drop = true;
         self.sibling = None;
     }
 
@@ -238,10 +243,12 @@ impl Hold {
 
     fn release_until(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
         let sibling = self.sibling.take();
-        self.disarm();
+        self.skip_delete_on_drop();
         let node = &self.own_node;
-        let hand_over =
-            |call: &Call<'_>| sibling.is_some_and(|sibling| sibling.try_hand_over(node, call));
+        let hand_over = |call: &Call<'_>| match sibling {
+            Some(sibling) => sibling.try_hand_over(node, call),
+            None => HandOverOutcome::MustDelete,
+        };
         self.report.release(|| node.release(deadline, op, hand_over))
     }
 }
@@ -250,7 +257,7 @@ impl Drop for Hold {
     fn drop(&mut self) {
         match self.sibling.take() {
             Some(sibling) => sibling.release_in_background(&self.own_node),
-            None if self.is_disarmed => {}
+            None if self.skips_delete_on_drop => {}
             None => self.own_node.delete_in_background(),
         }
     }
@@ -308,7 +315,7 @@ impl LockGuard {
     /// [`RecipeError::NotHeld`](crate::RecipeError::NotHeld) or
     /// [`Error::SessionExpired`](crate::Error::SessionExpired): the lock was lost.
     pub fn revocation(&self) -> Result<Revocation> {
-        Revocation::new(&self.held, self.path())
+        Revocation::new(&self.held_node, self.path())
     }
 }
 

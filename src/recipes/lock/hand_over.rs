@@ -39,7 +39,7 @@ use crate::io::registry::Registered;
 use crate::io::shared::Shared;
 use crate::path;
 use crate::proto::code::Code;
-use crate::recipes::common::protected_node::ProtectedNode;
+use crate::recipes::common::protected_node::{HandOverOutcome, ProtectedNode};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::lock::role::ContenderRole;
@@ -54,7 +54,7 @@ pub(crate) struct PendingSibling {
 pub(crate) struct SiblingHandle {
     siblings: Siblings,
     number: i32,
-    own: Arc<Sibling>,
+    own_entry: Arc<Sibling>,
 }
 
 /// How the wait for a predecessor has ended.
@@ -73,7 +73,7 @@ pub(crate) enum SiblingWait {
 struct LocalContenders {
     by_number: Mutex<BTreeMap<i32, Arc<Sibling>>>,
     /// The number of [`PendingSibling`]s. Only the change to 0 wakes the waiters.
-    pending: Waitable<usize>,
+    pending_count: Waitable<usize>,
 }
 
 /// The local contenders that have one role and one connection.
@@ -116,12 +116,12 @@ enum SiblingStage {
 impl PendingSibling {
     /// Announces a new contender. Returns `None` for a reader, because readers share the lock and
     /// have nothing to hand over.
-    pub(crate) fn announce(target: &Target, role: ContenderRole) -> Option<Self> {
+    pub(crate) fn new(target: &Target, role: ContenderRole) -> Option<Self> {
         if role == ContenderRole::Reader {
             return None;
         }
         let contenders = target.shared_state::<LocalContenders>();
-        *contenders.pending.lock() += 1;
+        *contenders.pending_count.lock() += 1;
         let connection = target.client.shared().connection();
         Some(Self { siblings: Siblings { contenders, role, connection } })
     }
@@ -129,7 +129,7 @@ impl PendingSibling {
     /// Whether the predecessor of this contender will probably be a sibling.
     pub(crate) fn is_likely_behind_sibling(&self) -> bool {
         let contenders = &self.siblings.contenders;
-        if *contenders.pending.lock() > 1 {
+        if *contenders.pending_count.lock() > 1 {
             return true;
         }
         let by_number = contenders.by_number.lock();
@@ -139,27 +139,27 @@ impl PendingSibling {
     /// Registers the contender under the number in its node's `name`. Returns `None` if the number
     /// is exhausted, because such a number does not show the order.
     pub(crate) fn register(self, name: &str) -> Option<Box<SiblingHandle>> {
-        let number = valid_number(name)?;
+        let number = valid_sequence_number(name)?;
         let siblings = self.siblings.clone();
-        let own = Arc::new(Sibling {
+        let own_entry = Arc::new(Sibling {
             name: name.into(),
             role: siblings.role,
             connection: siblings.connection,
             state: Waitable::new(SiblingState { stage: SiblingStage::Waiting, successor: None }),
         });
-        siblings.contenders.by_number.lock().insert(number, own.clone());
+        siblings.contenders.by_number.lock().insert(number, own_entry.clone());
         drop(self);
         // The sibling with the next number may be waiting for this registration.
-        if let Some(next) = siblings.get(number + 1) {
+        if let Some(next) = siblings.with_number(number + 1) {
             next.state.waiters.wake_all();
         }
-        Some(Box::new(SiblingHandle { siblings, number, own }))
+        Some(Box::new(SiblingHandle { siblings, number, own_entry }))
     }
 }
 
 impl Drop for PendingSibling {
     fn drop(&mut self) {
-        let pending = &self.siblings.contenders.pending;
+        let pending = &self.siblings.contenders.pending_count;
         let mut count = pending.lock();
         *count -= 1;
         if *count == 0 {
@@ -183,13 +183,15 @@ impl SiblingHandle {
     }
 
     /// Waits for the `predecessor` that a listing has shown, if that contender is a sibling.
-    pub(crate) fn wait_for(
+    pub(crate) fn wait_for_listed(
         &self,
         predecessor: &str,
         session: &Session,
         call: &Call<'_>,
     ) -> Result<SiblingWait> {
-        match valid_number(predecessor).and_then(|number| self.siblings.get(number)) {
+        match valid_sequence_number(predecessor)
+            .and_then(|number| self.siblings.with_number(number))
+        {
             Some(sibling) if *sibling.name == *predecessor => {
                 self.wait_as_successor(&sibling, session, call)
             }
@@ -200,15 +202,15 @@ impl SiblingHandle {
     /// Returns the sibling with the previous number. That sibling's thread may not have seen the
     /// reply to its create yet, so this waits briefly while any sibling is pending.
     fn find_previous(&self, call: &Call<'_>) -> Result<Option<Arc<Sibling>>> {
-        let pending = &self.siblings.contenders.pending;
+        let pending = &self.siblings.contenders.pending_count;
         let mut previous = None;
         let is_decided = || {
             // The count is read first, because a sibling registers before it lowers the count.
             let are_all_registered = *pending.lock() == 0;
-            previous = self.siblings.get(self.number - 1);
+            previous = self.siblings.with_number(self.number - 1);
             if previous.is_some() || are_all_registered { Some(()) } else { None }
         };
-        let waiters = [&pending.waiters, &self.own.state.waiters];
+        let waiters = [&pending.waiters, &self.own_entry.state.waiters];
         call.sleep(&waiters, Deadline::after(WATCH_DELAY), is_decided)?;
         Ok(previous)
     }
@@ -219,9 +221,9 @@ impl SiblingHandle {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<SiblingWait> {
-        predecessor.set_successor(&self.own.name);
+        predecessor.set_successor(&self.own_entry.name);
         let waited = self.wait_for_release(predecessor, session, call);
-        predecessor.remove_successor(&self.own.name);
+        predecessor.remove_successor(&self.own_entry.name);
         waited
     }
 
@@ -234,7 +236,7 @@ impl SiblingHandle {
         loop {
             let state = predecessor.state.lock();
             let stage = state.stage;
-            let is_successor = state.successor.as_ref() == Some(&self.own.name);
+            let is_successor = state.successor.as_ref() == Some(&self.own_entry.name);
             drop(state);
             if !session.is_alive() {
                 return Ok(SiblingWait::MustList);
@@ -245,7 +247,7 @@ impl SiblingHandle {
                 SiblingStage::Holding { since } => Deadline(since.checked_add(WATCH_DELAY)),
                 SiblingStage::Waiting | SiblingStage::Releasing => Deadline::NEVER,
             };
-            let change = StageChange { sibling: predecessor, from: stage, session };
+            let change = StageChange { sibling: predecessor, old_stage: stage, session };
             match call.wait_for_signals(&[&change], watch_from)? {
                 WakeReason::Event => {}
                 WakeReason::Deadline => return Ok(SiblingWait::MustWatch),
@@ -260,25 +262,29 @@ impl SiblingHandle {
     /// Records that this contender holds the lock from now on.
     pub(crate) fn note_acquired(&self) {
         let since = Instant::now();
-        self.own.state.change(|state| state.stage = SiblingStage::Holding { since });
+        self.own_entry.state.change(|state| state.stage = SiblingStage::Holding { since });
     }
 
     /// Passes the lock to the successor, if there is one. Returns whether `node` was deleted;
     /// otherwise the caller has to delete it.
-    pub(crate) fn try_hand_over(self, node: &ProtectedNode, call: &Call<'_>) -> bool {
-        let Some(hand_over) = self.begin_release(node) else { return false };
+    pub(crate) fn try_hand_over(self, node: &ProtectedNode, call: &Call<'_>) -> HandOverOutcome {
+        let Some(hand_over) = self.begin_release(node) else { return HandOverOutcome::MustDelete };
         match call.auxiliary().write(&node.session, hand_over, Repeat::Idempotent) {
             Ok(_) => {
                 self.finish_hand_over(node.session.shared());
-                true
+                HandOverOutcome::NodeDeleted
             }
             // If an earlier attempt lost its reply, that attempt has deleted the node.
             Err(error @ Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
-                error.applied() == Applied::Unknown
+                if error.applied() == Applied::Unknown {
+                    HandOverOutcome::NodeDeleted
+                } else {
+                    HandOverOutcome::MustDelete
+                }
             }
             failed => {
                 call.note_write(&failed);
-                false
+                HandOverOutcome::MustDelete
             }
         }
     }
@@ -301,7 +307,7 @@ impl SiblingHandle {
     /// hold the lock, or has no successor.
     fn begin_release(&self, node: &ProtectedNode) -> Option<Transaction<'static>> {
         self.unregister();
-        let mut state = self.own.state.lock();
+        let mut state = self.own_entry.state.lock();
         if !matches!(state.stage, SiblingStage::Holding { .. }) {
             return None;
         }
@@ -315,15 +321,18 @@ impl SiblingHandle {
     /// Records that the transaction has succeeded, and wakes the successor by dropping the handle.
     /// After a reconnect the transaction proves nothing, and the successor lists the contenders.
     fn finish_hand_over(self, shared: &Shared) {
-        if shared.connection() == self.own.connection {
-            self.own.state.lock().stage = SiblingStage::HandedOver;
+        if shared.connection() == self.own_entry.connection {
+            self.own_entry.state.lock().stage = SiblingStage::HandedOver;
         }
+        // Setting the stage has woken nobody. The drop wakes the successor.
+        drop(self);
     }
 
     fn unregister(&self) {
         let mut by_number = self.siblings.contenders.by_number.lock();
         // If the parent was created again, another sibling may have the same number by now.
-        if by_number.get(&self.number).is_some_and(|sibling| Arc::ptr_eq(sibling, &self.own)) {
+        if by_number.get(&self.number).is_some_and(|sibling| Arc::ptr_eq(sibling, &self.own_entry))
+        {
             by_number.remove(&self.number);
         }
     }
@@ -332,7 +341,7 @@ impl SiblingHandle {
 impl Drop for SiblingHandle {
     fn drop(&mut self) {
         self.unregister();
-        self.own.state.change(|state| {
+        self.own_entry.state.change(|state| {
             if state.stage != SiblingStage::HandedOver {
                 state.stage = SiblingStage::Left;
             }
@@ -341,7 +350,7 @@ impl Drop for SiblingHandle {
 }
 
 impl Siblings {
-    fn get(&self, number: i32) -> Option<Arc<Sibling>> {
+    fn with_number(&self, number: i32) -> Option<Arc<Sibling>> {
         let by_number = self.contenders.by_number.lock();
         by_number.get(&number).filter(|contender| self.includes(contender)).cloned()
     }
@@ -375,16 +384,16 @@ impl SiblingState {
     }
 }
 
-/// Signals that `sibling` has left the stage `from`, or that the session has ended.
+/// Signals that `sibling` has left `old_stage`, or that the session has ended.
 struct StageChange<'a> {
     sibling: &'a Sibling,
-    from: SiblingStage,
+    old_stage: SiblingStage,
     session: &'a Session,
 }
 
 impl Signal for StageChange<'_> {
     fn is_set(&self) -> bool {
-        self.sibling.state.lock().stage != self.from || !self.session.is_alive()
+        self.sibling.state.lock().stage != self.old_stage || !self.session.is_alive()
     }
 
     fn waiters(&self) -> &Waiters {
@@ -393,7 +402,7 @@ impl Signal for StageChange<'_> {
 }
 
 /// Returns the sequence number in the name of a contender's node, unless the number is exhausted.
-fn valid_number(name: &str) -> Option<i32> {
+fn valid_sequence_number(name: &str) -> Option<i32> {
     let contender = ContenderName::parse(name, EXCLUSIVE)?;
     if contender.is_exhausted() { None } else { Some(contender.sequence) }
 }

@@ -56,17 +56,17 @@ impl MultiLock {
 
     /// Adds a lock.
     pub fn lock(self, lock: impl Borrow<Lock>) -> Self {
-        self.with_queue(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().into_queue())
     }
 
     /// Adds a read lock.
     pub fn read_lock(self, lock: impl Borrow<ReadLock>) -> Self {
-        self.with_queue(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().into_queue())
     }
 
     /// Adds a write lock.
     pub fn write_lock(self, lock: impl Borrow<WriteLock>) -> Self {
-        self.with_queue(lock.borrow().clone().queue())
+        self.with_queue(lock.borrow().clone().into_queue())
     }
 
     fn with_queue(mut self, queue: LockQueue) -> Self {
@@ -84,7 +84,7 @@ impl MultiLock {
     /// * [`Error::Invalid`] if there are no locks, or if two have the same path, because they would
     ///   wait for each other.
     pub fn acquire(&self) -> Result<MultiLockGuard> {
-        let client = self.client()?;
+        let client = self.validated_client()?;
         self.acquire_until(client.call_deadline(), "acquire")
     }
 
@@ -101,7 +101,7 @@ impl MultiLock {
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<MultiLockGuard>> {
-        let call = self.client()?.new_call("try_acquire", self.path());
+        let call = self.validated_client()?.new_call("try_acquire", self.path());
         call.run_cancellable(&self.cancel, |call| call.try_to(|call| self.acquire_in_call(call)))
     }
 
@@ -112,7 +112,10 @@ impl MultiLock {
     }
 
     fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<MultiLockGuard> {
-        let call = self.client()?.new_call((op, "all of the locks"), self.path()).until(deadline);
+        let call = self
+            .validated_client()?
+            .new_call((op, "all of the locks"), self.path())
+            .until(deadline);
         call.run_cancellable(&self.cancel, |call| self.acquire_in_call(call))
     }
 
@@ -130,7 +133,7 @@ impl MultiLock {
     }
 
     /// Returns the client of the first lock. Fails if there is no lock, or a path occurs twice.
-    fn client(&self) -> Result<&Client> {
+    fn validated_client(&self) -> Result<&Client> {
         let duplicate = self.queues.windows(2).find_map(|pair| match pair {
             [a, b] if a.path() == b.path() => Some(a.path()),
             _ => None,
@@ -188,7 +191,7 @@ impl MultiLockGuard {
     /// Waits up to `timeout` for the loss of one of the locks. Returns `None` if all are still
     /// held.
     pub fn wait_lost(&self, timeout: Duration) -> Option<Loss> {
-        let nodes: Vec<_> = self.holds.iter().map(Hold::held).collect();
+        let nodes: Vec<_> = self.holds.iter().map(Hold::held_node).collect();
         HeldNode::wait(&nodes, &[], Deadline::after(timeout), || self.lost())
     }
 

@@ -162,7 +162,7 @@ impl Lock {
         self.0.revoke(contender)
     }
 
-    pub(crate) fn queue(self) -> LockQueue {
+    pub(crate) fn into_queue(self) -> LockQueue {
         self.0
     }
 }

@@ -24,14 +24,14 @@ use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other};
+use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other_node};
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
 use crate::recipes::lock::renewal::ExhaustedParent;
 use crate::recipes::lock::revocation::REVOKE;
 use crate::recipes::lock::role::ContenderRole;
-use crate::recipes::lock::who_holds::{self, Decision};
+use crate::recipes::lock::who_holds::{self, LockDecision};
 
 /// A client that holds or waits for a lock, a semaphore's lease or the leadership of an election.
 /// (For the members of a party, see [`Member`](crate::recipes::membership::Member).)
@@ -71,7 +71,7 @@ pub(crate) struct LockQueue {
     pub(crate) style: NameStyle,
     pub(crate) role: ContenderRole,
     /// The name of a persistent child that belongs to the recipe. A new parent gets a copy of it.
-    pub(crate) record: Option<&'static str>,
+    pub(crate) record_child: Option<&'static str>,
 }
 
 /// The next step of a contender on its way to the lock.
@@ -97,7 +97,13 @@ impl LockQueue {
         recipe: &'static str,
     ) -> Result<Self> {
         let target = Target::new(client, recipe, path)?;
-        Ok(Self { target, identifier: [].into(), style: NameStyle::Kazoo, role, record: None })
+        Ok(Self {
+            target,
+            identifier: [].into(),
+            style: NameStyle::Kazoo,
+            role,
+            record_child: None,
+        })
     }
 
     pub(crate) fn identifier(mut self, identifier: impl AsRef<[u8]>) -> Self {
@@ -141,13 +147,17 @@ impl LockQueue {
     pub(crate) fn acquire_in_session(&self, session: &Session, call: &Call<'_>) -> Result<Hold> {
         loop {
             if call.is_try_only() {
-                self.check_free(session, call)?;
+                self.end_try_if_contended(session, call)?;
             }
-            let pending = PendingSibling::announce(&self.target, self.role);
+            let pending = PendingSibling::new(&self.target, self.role);
             let expects_hand_over = !call.is_try_only()
                 && pending.as_ref().is_some_and(PendingSibling::is_likely_behind_sibling);
-            let (own_node, children) =
-                ProtectedNode::create_with(session, &self.new_node(), !expects_hand_over, call)?;
+            let (own_node, children) = ProtectedNode::create_and_maybe_list(
+                session,
+                &self.node_options(),
+                !expects_hand_over,
+                call,
+            )?;
             let mut hold = Hold::new(own_node);
             hold.sibling = pending.and_then(|pending| pending.register(hold.own_node().name()));
             if self.wait_for_turn(&mut hold, children, call)? {
@@ -174,7 +184,7 @@ impl LockQueue {
 
     /// Ends a `try_` call if the lock has a rival, before the call creates a node that could delay
     /// other contenders.
-    fn check_free(&self, session: &Session, call: &Call<'_>) -> Result<()> {
+    fn end_try_if_contended(&self, session: &Session, call: &Call<'_>) -> Result<()> {
         let is_free =
             |children: &ChildNames| !who_holds::has_contender(children, self.role.rivals());
         let list = || call.read(session, op::GetChildren::new(self.path()));
@@ -194,7 +204,7 @@ impl LockQueue {
         call: &Call<'_>,
     ) -> Result<bool> {
         let session = hold.session().clone();
-        let mut report = WaitReport::begin(&session, self.role.recipe(), self.path(), call);
+        let mut report = WaitReport::begin(&session, self.role.recipe_name(), self.path(), call);
         let mut step = match children {
             Some(children) => AcquireStep::Decide(children),
             None => wait_for_previous_sibling(hold, &session, call)?,
@@ -207,7 +217,7 @@ impl LockQueue {
                     self.wait_for_predecessor(hold, &predecessor, &session, call)?
                 }
                 AcquireStep::Claim => {
-                    hold.refresh();
+                    hold.ignore_past_silence();
                     match hold.lost() {
                         None => break,
                         Some(Loss::NodeDeleted) => AcquireStep::StartOver,
@@ -246,14 +256,15 @@ impl LockQueue {
         call: &Call<'_>,
     ) -> Result<AcquireStep> {
         match who_holds::decide(&children, hold.own_node().name(), self.role.rivals(), 1) {
-            Decision::Held => Ok(AcquireStep::Claim),
-            Decision::Wait { predecessor } => Ok(AcquireStep::WaitFor(predecessor.to_owned())),
-            Decision::Missing => {
-                hold.disarm();
+            LockDecision::Held => Ok(AcquireStep::Claim),
+            LockDecision::Wait { predecessor } => Ok(AcquireStep::WaitFor(predecessor.to_owned())),
+            LockDecision::Missing => {
+                hold.skip_delete_on_drop();
                 Ok(AcquireStep::StartOver)
             }
-            Decision::Exhausted => {
-                let parent = ExhaustedParent { target: &self.target, record: self.record };
+            LockDecision::Exhausted => {
+                let parent =
+                    ExhaustedParent { target: &self.target, record_child: self.record_child };
                 parent.renew(hold, children, call)?;
                 Ok(AcquireStep::StartOver)
             }
@@ -272,28 +283,28 @@ impl LockQueue {
         if call.is_try_only() {
             // The predecessor may have left since the listing.
             if call.exists(session, &self.target.below(predecessor))?.exists() {
-                hold.leave(call)?;
+                hold.delete_node(call)?;
                 call.check_may_wait()?;
             }
             return Ok(AcquireStep::List);
         }
         if let Some(sibling) = &hold.sibling {
-            match sibling.wait_for(predecessor, session, call)? {
+            match sibling.wait_for_listed(predecessor, session, call)? {
                 SiblingWait::HandedOver => return Ok(AcquireStep::Claim),
                 SiblingWait::MustList => return Ok(AcquireStep::List),
                 SiblingWait::MustWatch => {}
             }
         }
-        wait_for_other(session, self.path(), predecessor, call)?;
+        wait_for_other_node(session, self.path(), predecessor, call)?;
         Ok(AcquireStep::List)
     }
 
     /// Describes a new contender's node.
-    pub(crate) fn new_node(&self) -> NodeOptions<'_> {
+    pub(crate) fn node_options(&self) -> NodeOptions<'_> {
         NodeOptions {
             parent: self.path(),
             parent_data: &[],
-            unique: self.style.unique(self.role.mark(self.style)),
+            unique_name: self.style.unique_name(self.role.name_mark(self.style)),
             mode: CreateMode::EphemeralSequential,
             data: &self.identifier,
             acl: &self.target.acl,

@@ -137,7 +137,7 @@ impl ReadLock {
         self.0.revoke(contender)
     }
 
-    pub(crate) fn queue(self) -> LockQueue {
+    pub(crate) fn into_queue(self) -> LockQueue {
         self.0
     }
 }
@@ -236,7 +236,7 @@ impl WriteLock {
             let why = "not a write lock of this path";
             return Err(Error::invalid("downgrade", &own_node.path, why));
         };
-        let unique = self.0.style.unique(ContenderRole::Reader.mark(self.0.style));
+        let unique = self.0.style.unique_name(ContenderRole::Reader.name_mark(self.0.style));
         let path = path::join(self.path(), &format!("{unique}{number:010}"));
         let reader = Hold::new(ProtectedNode { path, ..own_node.clone() });
         // If the call fails, both holds are dropped, which deletes whichever node exists.
@@ -244,13 +244,13 @@ impl WriteLock {
         let (czxid, mut report) = call.run(|call| {
             let report = WaitReport::begin(
                 writer.session(),
-                ContenderRole::Reader.recipe(),
+                ContenderRole::Reader.recipe_name(),
                 self.path(),
                 call,
             );
-            Ok((self.swap(own_node, &reader, call)?, report))
+            Ok((self.replace_with_reader(own_node, &reader, call)?, report))
         })?;
-        writer.forget();
+        writer.drop_without_release();
         let mut reader = reader.with_czxid(czxid);
         reader.report_acquired(&mut report);
         Ok(LockGuard::new(reader))
@@ -265,7 +265,12 @@ impl WriteLock {
 
     /// Deletes the writer's node and creates the reader's node, in one transaction. Returns the
     /// czxid of the reader's node.
-    fn swap(&self, writer: &ProtectedNode, reader: &Hold, call: &Call<'_>) -> Result<i64> {
+    fn replace_with_reader(
+        &self,
+        writer: &ProtectedNode,
+        reader: &Hold,
+        call: &Call<'_>,
+    ) -> Result<i64> {
         let session = &writer.session;
         let create = op::Create::new(reader.path())
             .mode(CreateMode::Ephemeral)
@@ -307,7 +312,7 @@ impl WriteLock {
         self.0.revoke(contender)
     }
 
-    pub(crate) fn queue(self) -> LockQueue {
+    pub(crate) fn into_queue(self) -> LockQueue {
         self.0
     }
 }

@@ -41,13 +41,13 @@ pub struct ReentrantLock {
     lock: Lock,
     /// The inner guard of each thread that has re-entrant guards. There are several entries if one
     /// thread has lost the lock and another thread holds it now.
-    owners: Arc<Mutex<HashMap<ThreadId, Weak<LockGuard>>>>,
+    guards_by_thread: Arc<Mutex<HashMap<ThreadId, Weak<LockGuard>>>>,
 }
 
 impl ReentrantLock {
     /// Makes `lock` re-entrant, with its options.
     pub fn new(lock: Lock) -> Self {
-        Self { lock, owners: Arc::default() }
+        Self { lock, guards_by_thread: Arc::default() }
     }
 
     /// Acquires the lock. Returns at once if this thread already holds it; otherwise waits up to
@@ -98,22 +98,22 @@ impl ReentrantLock {
 
     /// Returns another guard if this thread holds the lock.
     fn reenter(&self, op: &'static str) -> Result<Option<ReentrantGuard>> {
-        let own = self.owners.lock().get(&thread::current().id()).and_then(Weak::upgrade);
+        let own = self.guards_by_thread.lock().get(&thread::current().id()).and_then(Weak::upgrade);
         let Some(guard) = own else { return Ok(None) };
         if !guard.is_held() {
             let at = At::new(op, self.lock.path());
             return Err(Error::Recipe { why: RecipeError::NotHeld, at });
         }
-        Ok(Some(ReentrantGuard { guard, thread: PhantomData }))
+        Ok(Some(ReentrantGuard { guard, not_send: PhantomData }))
     }
 
     fn register_owner(&self, guard: LockGuard) -> ReentrantGuard {
         let guard = Arc::new(guard);
-        let mut owners = self.owners.lock();
-        owners.retain(|_, guard| guard.strong_count() > 0);
-        owners.insert(thread::current().id(), Arc::downgrade(&guard));
-        drop(owners);
-        ReentrantGuard { guard, thread: PhantomData }
+        let mut guards_by_thread = self.guards_by_thread.lock();
+        guards_by_thread.retain(|_, guard| guard.strong_count() > 0);
+        guards_by_thread.insert(thread::current().id(), Arc::downgrade(&guard));
+        drop(guards_by_thread);
+        ReentrantGuard { guard, not_send: PhantomData }
     }
 }
 
@@ -132,7 +132,7 @@ impl ReentrantLock {
 pub struct ReentrantGuard {
     guard: Arc<LockGuard>,
     /// Makes the guard neither `Send` nor `Sync`.
-    thread: PhantomData<*const ()>,
+    not_send: PhantomData<*const ()>,
 }
 
 impl ReentrantGuard {

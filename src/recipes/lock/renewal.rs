@@ -14,17 +14,17 @@ use crate::error::{Error, RecipeError, Result};
 use crate::io::logging::client_log;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
-use crate::recipes::common::protected_node::wait_for_other;
+use crate::recipes::common::protected_node::wait_for_other_node;
 use crate::recipes::common::renewal::NodeCopy;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
-use crate::recipes::lock::who_holds::{self, Obstacle};
+use crate::recipes::lock::who_holds::{self, RenewalObstacle};
 
 /// A parent whose sequence numbers are exhausted.
 pub(super) struct ExhaustedParent<'a> {
     pub(super) target: &'a Target,
     /// The name of a persistent child that belongs to the recipe. The new parent gets a copy of it.
-    pub(super) record: Option<&'static str>,
+    pub(super) record_child: Option<&'static str>,
 }
 
 /// The outcome of one attempt to replace the parent.
@@ -65,7 +65,7 @@ impl ExhaustedParent<'_> {
                 children => children?,
             };
         }
-        hold.leave(call)?;
+        hold.delete_node(call)?;
         Err(call.error(RecipeError::SequenceExhausted))
     }
 
@@ -77,24 +77,25 @@ impl ExhaustedParent<'_> {
         call: &Call<'_>,
     ) -> Result<RenewalOutcome> {
         let own = hold.own_node().name().to_owned();
-        let names: Vec<_> = children.iter().filter(|name| Some(*name) != self.record).collect();
-        let obstacle = who_holds::obstacle(names.iter().copied());
+        let names: Vec<_> =
+            children.iter().filter(|name| Some(*name) != self.record_child).collect();
+        let obstacle = who_holds::renewal_obstacle(names.iter().copied());
         // If several clients find the parent exhausted, only the client with the first name stays.
-        let stays = obstacle == Obstacle::None && names.first() == Some(&own.as_str());
+        let stays = obstacle == RenewalObstacle::None && names.first() == Some(&own.as_str());
         if children.contains(&own) && !stays {
-            hold.leave(call)?;
+            hold.delete_node(call)?;
         }
         match obstacle {
-            Obstacle::ForeignChild => Ok(RenewalOutcome::Impossible),
-            Obstacle::ValidContender(last) => {
+            RenewalObstacle::ForeignChild => Ok(RenewalOutcome::Impossible),
+            RenewalObstacle::ValidContender(last) => {
                 call.check_may_wait()?;
-                wait_for_other(hold.session(), &self.target.path, last, call)?;
+                wait_for_other_node(hold.session(), &self.target.path, last, call)?;
                 Ok(RenewalOutcome::QueueAgain)
             }
-            Obstacle::None if names.is_empty() => Ok(RenewalOutcome::QueueAgain),
-            Obstacle::None if names != [own.as_str()] => Ok(RenewalOutcome::Contended),
-            Obstacle::None => {
-                let record = self.record.filter(|name| children.contains(name));
+            RenewalObstacle::None if names.is_empty() => Ok(RenewalOutcome::QueueAgain),
+            RenewalObstacle::None if names != [own.as_str()] => Ok(RenewalOutcome::Contended),
+            RenewalObstacle::None => {
+                let record = self.record_child.filter(|name| children.contains(name));
                 match self.replace(hold, record, call) {
                     // Another client came in between, or an earlier attempt lost its reply.
                     Err(error) if is_conflict(&error) => Ok(RenewalOutcome::Contended),
@@ -136,7 +137,7 @@ impl ExhaustedParent<'_> {
             session.label(),
             "{path}: the sequence numbers were exhausted, and start again"
         );
-        hold.disarm();
+        hold.skip_delete_on_drop();
         Ok(RenewalOutcome::QueueAgain)
     }
 }

@@ -54,7 +54,7 @@ impl Revocation {
         let call = session.new_call("revocation", path).retry_until_deadline();
         let (watch, is_requested) =
             call.run(|call| read_request(session, path, &deletion, call))?;
-        held.stop_at(Arc::new(RevokeSignal::new(session, path, is_requested)));
+        held.set_stop_signal(Arc::new(RevokeSignal::new(session, path, is_requested)));
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),

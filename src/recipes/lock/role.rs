@@ -14,7 +14,7 @@ pub(crate) enum ContenderRole {
 
 impl ContenderRole {
     /// Returns the part of the node's name between the unique prefix and the number.
-    pub(crate) fn mark(self, style: NameStyle) -> &'static str {
+    pub(crate) fn name_mark(self, style: NameStyle) -> &'static str {
         match (style, self) {
             (NameStyle::Kazoo, Self::Reader) => "__rlock__",
             (NameStyle::Kazoo, Self::Candidate | Self::Lock | Self::Writer) => "__lock__",
@@ -26,7 +26,7 @@ impl ContenderRole {
     }
 
     /// Returns the recipe's name, as monitors report it.
-    pub(crate) fn recipe(self) -> &'static str {
+    pub(crate) fn recipe_name(self) -> &'static str {
         match self {
             Self::Candidate => "election",
             Self::Lock => "lock",
@@ -66,7 +66,7 @@ mod tests {
             (ContenderRole::Writer, ContenderKind::Exclusive),
         ] {
             for style in [NameStyle::Kazoo, NameStyle::Curator] {
-                let name = format!("{}0000000007", style.unique(role.mark(style)));
+                let name = format!("{}0000000007", style.unique_name(role.name_mark(style)));
                 let read = ContenderName::parse(&name, role.listed_patterns());
                 assert_eq!(read.map(|read| (read.kind, read.sequence)), Some((kind, 7)), "{name}");
             }

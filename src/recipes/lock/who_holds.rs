@@ -3,7 +3,7 @@
 //! The decision is a pure function of the names of the children. Locks, read-write locks and
 //! elections differ only in their *rivals*: the contenders that they wait for. (A semaphore counts
 //! its leases itself, while it holds such a lock.) The function knows nothing of sessions, so a
-//! caller that gets [`Decision::Held`] must know that its node belongs to its own session.
+//! caller that gets [`LockDecision::Held`] must know that its node belongs to its own session.
 //!
 //! ```text
 //! 514e…__lock__0000000007   _c_9b1f…-lock-0000000008   514e…__rlock__0000000009   config
@@ -136,7 +136,7 @@ impl<'a> ContenderName<'a> {
 
 /// What the owner of a node has to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Decision<'a> {
+pub(crate) enum LockDecision<'a> {
     /// The node's number is exhausted. The owner must delete the node, and must not claim the lock.
     Exhausted,
     /// The node is first in line, so its owner holds the lock.
@@ -165,26 +165,26 @@ pub(crate) fn decide<'a>(
     own: &str,
     rivals: &[NamePattern<'_>],
     leases: usize,
-) -> Decision<'a> {
+) -> LockDecision<'a> {
     let Some(own_name) = parse_own(own, rivals) else {
-        return Decision::Missing;
+        return LockDecision::Missing;
     };
     if own_name.is_exhausted() {
-        return Decision::Exhausted;
+        return LockDecision::Exhausted;
     }
     if !children.clone().into_iter().any(|child| child == own) {
-        return Decision::Missing;
+        return LockDecision::Missing;
     }
     let mut before: Vec<_> = parse_all(children, rivals)
         .filter(|rival| rival.name != own && rival.sort_key() < own_name.sort_key())
         .collect();
     let Some(watched) = before.len().checked_sub(leases.max(1)) else {
-        return Decision::Held;
+        return LockDecision::Held;
     };
     // `watched` is less than the length, as at least 1 was subtracted.
     let (_, rival, _) =
         before.select_nth_unstable_by(watched, |a, b| a.sort_key().cmp(&b.sort_key()));
-    Decision::Wait { predecessor: rival.name }
+    LockDecision::Wait { predecessor: rival.name }
 }
 
 /// Returns the names of all contenders, in the order in which they get the lock.
@@ -209,7 +209,7 @@ pub(crate) fn has_contender<'a>(
 
 /// What keeps an exhausted parent from being replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle<'a> {
+pub(crate) enum RenewalObstacle<'a> {
     /// Nothing lasting: all children are contenders with exhausted numbers.
     None,
     /// Contenders with valid numbers, which will hold the lock and then leave. This is the name of
@@ -220,17 +220,19 @@ pub(crate) enum Obstacle<'a> {
 }
 
 /// Finds out what keeps an exhausted parent from being replaced.
-pub(crate) fn obstacle<'a>(children: impl IntoIterator<Item = &'a str>) -> Obstacle<'a> {
+pub(crate) fn renewal_obstacle<'a>(
+    children: impl IntoIterator<Item = &'a str>,
+) -> RenewalObstacle<'a> {
     let all: Option<Vec<_>> = children
         .into_iter()
         .map(|child| ContenderName::parse(child, EXCLUSIVE_AND_SHARED))
         .collect();
     let Some(all) = all else {
-        return Obstacle::ForeignChild;
+        return RenewalObstacle::ForeignChild;
     };
     let valid = all.into_iter().filter(|contender| !contender.is_exhausted());
     let last = valid.max_by(|a, b| a.sort_key().cmp(&b.sort_key()));
-    last.map_or(Obstacle::None, |contender| Obstacle::ValidContender(contender.name))
+    last.map_or(RenewalObstacle::None, |contender| RenewalObstacle::ValidContender(contender.name))
 }
 
 fn parse_all<'a>(

@@ -50,7 +50,7 @@ impl GroupMember {
     /// `identifier` is not a legal name of a node.
     pub fn new(client: &Client, path: &str, identifier: &str) -> Result<Self> {
         let target = Target::new(client, "group_member", path)?;
-        children::child(&target, "group_member", identifier)?;
+        children::child_target(&target, "group_member", identifier)?;
         Ok(Self { target, identifier: identifier.into(), data: [].into() })
     }
 
@@ -65,7 +65,7 @@ impl GroupMember {
     /// # Errors
     /// See [`join`](Self::join).
     pub fn join_timeout(&self, timeout: Duration) -> Result<Membership> {
-        self.node().keep_as("join", Deadline::after(timeout)).map(Membership)
+        self.new_member_node().keep_as("join", Deadline::after(timeout)).map(Membership)
     }
 
     /// Like [`join`](Self::join), but does not wait: returns `None` if another session has the
@@ -74,7 +74,7 @@ impl GroupMember {
     /// # Errors
     /// See [`join`](Self::join).
     pub fn try_join(&self) -> Result<Option<Membership>> {
-        Ok(self.node().try_keep_as("try_join")?.map(Membership))
+        Ok(self.new_member_node().try_keep_as("try_join")?.map(Membership))
     }
 
     /// Returns the members, in the order of their names. Two round trips.
@@ -82,14 +82,14 @@ impl GroupMember {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn members(&self) -> Result<Vec<Member>> {
-        Member::read_all(&self.target, Self::identify)
+        Member::read_all(&self.target, Self::member_identifier)
     }
 
-    fn identify(name: &str, _data: &[u8]) -> Option<Vec<u8>> {
+    fn member_identifier(name: &str, _data: &[u8]) -> Option<Vec<u8>> {
         Some(name.into())
     }
 
-    fn node(&self) -> PersistentNode {
+    fn new_member_node(&self) -> PersistentNode {
         let path = self.target.below(&self.identifier);
         PersistentNode::of(self.target.at(path), self.data.clone())
     }

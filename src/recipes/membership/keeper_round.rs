@@ -50,7 +50,7 @@ enum KeeperStep {
     /// Watches the node of another session.
     WatchOther(WatchRequest<(Vec<u8>, Stat)>),
     /// Writes to the child with the TTL, which keeps the container alive.
-    Touch(TaskRequest<Stat>, Duration),
+    RenewTtl(TaskRequest<Stat>, Duration),
     CreateChild(TaskRequest<Created>, Duration),
     WriteData(TaskRequest<Stat>),
     Sleep(Reread),
@@ -66,11 +66,11 @@ struct RoundState {
     /// this round's create.
     earlier_unconfirmed_create: Option<Session>,
     /// The transaction in which this round has created the node.
-    created_in: Option<i64>,
+    create_zxid: Option<i64>,
     /// The czxid of the node whose data this round has written.
-    written_to: Option<i64>,
+    written_node_czxid: Option<i64>,
     /// The result of the last read of the node.
-    found: Existence,
+    last_existence: Existence,
     watch: Option<Watch>,
 }
 
@@ -81,9 +81,9 @@ impl KeeperRound {
             shared: shared.clone(),
             session,
             earlier_unconfirmed_create: None,
-            created_in: None,
-            written_to: None,
-            found: Existence::Absent,
+            create_zxid: None,
+            written_node_czxid: None,
+            last_existence: Existence::Absent,
             watch: None,
         };
         Self { step: KeeperStep::Begin, state }
@@ -112,7 +112,7 @@ impl KeeperRound {
                 KeeperStep::WatchParent(request) => state.watch_parent(request, turn)?,
                 KeeperStep::FindOwner(request) => state.find_owner(request, turn)?,
                 KeeperStep::WatchOther(request) => state.watch_other(request, turn)?,
-                KeeperStep::Touch(request, ttl) => state.touch(request, *ttl, turn)?,
+                KeeperStep::RenewTtl(request, ttl) => state.renew_ttl(request, *ttl, turn)?,
                 KeeperStep::CreateChild(request, ttl) => state.create_child(request, *ttl, turn)?,
                 KeeperStep::WriteData(request) => state.write_data(request, turn)?,
                 KeeperStep::Sleep(reread) => state.sleep(reread)?,
@@ -195,7 +195,7 @@ impl RoundState {
         self.note_data_sent(&zxid);
         match zxid {
             Ok(zxid) => {
-                self.created_in = zxid;
+                self.create_zxid = zxid;
                 Ok(KeeperStep::Watch(TaskRequest::default()))
             }
             Err(error) if error.is_no_node() => {
@@ -238,13 +238,13 @@ impl RoundState {
         let exists = |watcher| op::Exists::new(&*self.shared.path).watcher(watcher);
         match request.watch(turn, &self.session, exists)? {
             Ok((stat, watch)) => {
-                self.found = Existence::of(Ok(stat))?;
+                self.last_existence = Existence::of(Ok(stat))?;
                 self.watch = Some(watch);
                 Ok(self.after_read())
             }
             Err(error) => {
                 // This fails unless the node is hidden.
-                self.found = Existence::of(Err(error))?;
+                self.last_existence = Existence::of(Err(error))?;
                 self.watch = None;
                 Ok(KeeperStep::WatchParent(TaskRequest::default()))
             }
@@ -270,14 +270,14 @@ impl RoundState {
     }
 
     fn after_read(&mut self) -> KeeperStep {
-        if let Some(czxid) = self.written_to {
-            return if self.found.may_have_czxid(czxid) {
+        if let Some(czxid) = self.written_node_czxid {
+            return if self.last_existence.may_have_czxid(czxid) {
                 self.report_present()
             } else {
                 KeeperStep::Done
             };
         }
-        let is_taken = match (self.found, self.shared.lifetime) {
+        let is_name_taken = match (self.last_existence, self.shared.lifetime) {
             (Existence::Absent, _) => {
                 self.shared.state.change(|state| {
                     state.node = None;
@@ -294,7 +294,7 @@ impl RoundState {
             }
             (Existence::Present(stat), _) => stat.is_ephemeral(),
         };
-        self.after_owner(is_taken)
+        self.after_owner_check(is_name_taken)
     }
 
     fn find_owner(
@@ -305,22 +305,22 @@ impl RoundState {
         let path = &*self.shared.path;
         let ephemerals = request.read(turn, &self.session, || op::GetEphemerals::new(path))??;
         let is_own = ephemerals.iter().any(|ephemeral| ephemeral == path);
-        Ok(self.after_owner(!is_own))
+        Ok(self.after_owner_check(!is_own))
     }
 
     /// The node exists. It `is_taken` if another session owns it.
-    fn after_owner(&mut self, is_taken: bool) -> KeeperStep {
-        if is_taken {
+    fn after_owner_check(&mut self, is_name_taken: bool) -> KeeperStep {
+        if is_name_taken {
             self.shared.state.change(|state| state.node = None);
             return KeeperStep::WatchOther(TaskRequest::default());
         }
-        match (self.shared.lifetime, self.created_in) {
-            (NodeLifetime::Ttl(ttl), None) => KeeperStep::Touch(TaskRequest::default(), ttl),
+        match (self.shared.lifetime, self.create_zxid) {
+            (NodeLifetime::Ttl(ttl), None) => KeeperStep::RenewTtl(TaskRequest::default(), ttl),
             _ => self.write_data_if_new(),
         }
     }
 
-    fn touch(
+    fn renew_ttl(
         &mut self,
         request: &mut TaskRequest<Stat>,
         ttl: Duration,
@@ -345,7 +345,7 @@ impl RoundState {
         match request.write(turn, &self.session, || self.create_child_op(ttl))? {
             Ok(_) => Ok(self.write_data_if_new()),
             Err(error) if error.is_node_exists() => {
-                Ok(KeeperStep::Touch(TaskRequest::default(), ttl))
+                Ok(KeeperStep::RenewTtl(TaskRequest::default(), ttl))
             }
             // The container has expired: the next round creates it again.
             Err(error) if error.is_no_node() => Ok(self.write_data_if_new()),
@@ -354,7 +354,7 @@ impl RoundState {
     }
 
     fn write_data_if_new(&mut self) -> KeeperStep {
-        if self.plan.is_written || self.created_in.is_some() {
+        if self.plan.is_written || self.create_zxid.is_some() {
             return self.report_present();
         }
         self.watch = None;
@@ -378,7 +378,7 @@ impl RoundState {
             Err(error) => return Err(error.into()),
         };
         self.shared.state.change(|state| {
-            state.is_taken = true;
+            state.is_name_taken = true;
             state.unconfirmed_create = None;
             state.last_error = None;
         });
@@ -391,7 +391,7 @@ impl RoundState {
         turn: &mut Turn<'_>,
     ) -> Polled<KeeperStep> {
         // The version keeps a late request from replacing newer data.
-        let version = self.found.stat().map_or(Version::Any, |stat| stat.version.into());
+        let version = self.last_existence.stat().map_or(Version::Any, |stat| stat.version.into());
         let set = || op::SetData::new(&*self.shared.path, &*self.plan.data).version(version);
         let reply = request.write(turn, &self.session, set)?;
         self.note_data_sent(&reply);
@@ -412,31 +412,32 @@ impl RoundState {
                 written.ephemeral_owner
             );
         }
-        self.written_to = Some(self.found.stat().map_or(UNKNOWN_CZXID, |stat| stat.czxid));
+        self.written_node_czxid =
+            Some(self.last_existence.stat().map_or(UNKNOWN_CZXID, |stat| stat.czxid));
         Ok(KeeperStep::Watch(TaskRequest::default()))
     }
 
     /// Reports that the node exists, with the data of the plan.
     fn report_present(&self) -> KeeperStep {
-        let Self { shared, plan, found, .. } = self;
+        let Self { shared, plan, last_existence, .. } = self;
         shared.state.change(|state| {
             // A create whose reply was lost may have replaced the node that was created last.
             let may_be_replaced =
                 shared.lifetime == NodeLifetime::Persistent && state.unconfirmed_create.is_some();
             let last_czxid = if may_be_replaced { None } else { state.last_czxid };
-            let czxid = found.stat().map(|stat| stat.czxid);
-            let czxid = czxid.or(self.created_in).or(last_czxid).unwrap_or(UNKNOWN_CZXID);
+            let czxid = last_existence.stat().map(|stat| stat.czxid);
+            let czxid = czxid.or(self.create_zxid).or(last_czxid).unwrap_or(UNKNOWN_CZXID);
             // A persistent node is still the same in the next session.
             if state.last_czxid != Some(czxid) {
                 state.last_czxid = Some(czxid);
-                state.creations += 1;
+                state.creation_count += 1;
             }
-            state.is_hidden = *found == Existence::Hidden;
-            state.is_own |= state.unconfirmed_create.is_some() || !shared.is_awaited;
+            state.is_hidden = *last_existence == Existence::Hidden;
+            state.is_own |= state.unconfirmed_create.is_some() || !shared.is_create_awaited;
             state.node = Some(CreatedNode { session: self.session.clone(), czxid });
             state.unconfirmed_create = None;
             state.may_outlive_session = true;
-            state.is_taken = false;
+            state.is_name_taken = false;
             state.last_error = None;
             state.written_version = Some(plan.data_version);
             state.written_data = plan.data.clone();

@@ -28,7 +28,7 @@ pub(crate) struct KeeperShared {
     pub(crate) acl: Arc<[Acl]>,
     pub(crate) lifetime: NodeLifetime,
     /// Whether a call waits for the first node, and gets the error if that cannot be created.
-    pub(crate) is_awaited: bool,
+    pub(crate) is_create_awaited: bool,
     pub(crate) state: Waitable<KeeperState>,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct KeeperState {
     /// The data that was written last. It is restored if the servers refuse newer data.
     pub(crate) written_data: Arc<[u8]>,
     /// The last data version that the servers refused, and their error.
-    pub(crate) refused: Option<(u64, Error)>,
+    pub(crate) last_refusal: Option<(u64, Error)>,
     /// `None` while the node does not exist, as far as is known.
     pub(crate) node: Option<CreatedNode>,
     /// A session in which a create was sent, or is about to be sent, and has no reply yet.
@@ -57,13 +57,13 @@ pub(crate) struct KeeperState {
     /// it over and the caller has the handle.
     pub(crate) is_own: bool,
     /// How many times the node was created.
-    pub(crate) creations: u64,
+    pub(crate) creation_count: u64,
     /// The czxid of the node that was created last.
     pub(crate) last_czxid: Option<i64>,
     /// Whether that node is [hidden](crate::client::call::read::Existence::Hidden).
     pub(crate) is_hidden: bool,
     /// Another session has the name.
-    pub(crate) is_taken: bool,
+    pub(crate) is_name_taken: bool,
     /// Why the last attempt to create the node failed.
     pub(crate) last_error: Option<Error>,
     /// Whether the handle was dropped. The keeper then deletes a node that it still creates.
@@ -84,16 +84,16 @@ impl KeeperShared {
         target: &Target,
         lifetime: NodeLifetime,
         data: Arc<[u8]>,
-        is_awaited: bool,
+        is_create_awaited: bool,
     ) -> Arc<Self> {
         Arc::new(Self {
             path: target.path.clone(),
             acl: target.acl.clone(),
             lifetime,
-            is_awaited,
+            is_create_awaited,
             state: Waitable::new(KeeperState {
                 written_data: data.clone(),
-                refused: None,
+                last_refusal: None,
                 data,
                 data_version: 0,
                 written_version: None,
@@ -102,10 +102,10 @@ impl KeeperShared {
                 unconfirmed_create: None,
                 may_outlive_session: false,
                 is_own: false,
-                creations: 0,
+                creation_count: 0,
                 last_czxid: None,
                 is_hidden: false,
-                is_taken: false,
+                is_name_taken: false,
                 last_error: None,
                 is_dropped: false,
                 is_ended: false,
@@ -146,7 +146,8 @@ impl KeeperShared {
         RoundPlan {
             data: state.data.clone(),
             data_version: state.data_version,
-            is_written: state.creations > 0 && state.written_version == Some(state.data_version),
+            is_written: state.creation_count > 0
+                && state.written_version == Some(state.data_version),
             known_czxid: state.node.as_ref().map(|node| node.czxid),
         }
     }
@@ -162,7 +163,7 @@ impl KeeperShared {
                     let was_sent = state.sent_version == Some(plan.data_version);
                     let error =
                         if was_sent { error.clone().mark_maybe_applied() } else { error.clone() };
-                    state.refused = Some((plan.data_version, error));
+                    state.last_refusal = Some((plan.data_version, error));
                 }
                 if is_new && state.data_version == plan.data_version {
                     state.data = state.written_data.clone();

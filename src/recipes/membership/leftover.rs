@@ -47,7 +47,8 @@ impl Leftover {
     pub(crate) fn remove(&self, call: &Call<'_>) -> Result<()> {
         let (client, node) = match self {
             Self::Ephemeral { session, path } => {
-                let is_own = |found, call: &Call<'_>| is_of_session(found, session, path, call);
+                let is_own =
+                    |found, call: &Call<'_>| is_owned_by_session(found, session, path, call);
                 return remove_unless_silent(session, path, is_own, call);
             }
             Self::Persistent { client, node } => (client, node),
@@ -115,7 +116,12 @@ fn remove_unless_silent(
 }
 
 /// Whether the node that was `found` at `path` is an ephemeral node of `session`.
-fn is_of_session(found: Existence, session: &Session, path: &str, call: &Call<'_>) -> Result<bool> {
+fn is_owned_by_session(
+    found: Existence,
+    session: &Session,
+    path: &str,
+    call: &Call<'_>,
+) -> Result<bool> {
     match found.stat() {
         Some(stat) => Ok(stat.ephemeral_owner == session.id()),
         None => call.owns_ephemeral(session, path),

@@ -123,9 +123,9 @@ impl NodeKeeper {
                 state.unconfirmed_create = session;
             }
             state.last_error = Some(error.clone());
-            state.creations == 0
+            state.creation_count == 0
         });
-        if was_never_created && self.shared.is_awaited {
+        if was_never_created && self.shared.is_create_awaited {
             return Err(error);
         }
         self.backoff = FAILURE_BACKOFF.after(self.backoff);

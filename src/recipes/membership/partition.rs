@@ -21,7 +21,7 @@ use crate::recipes::membership::party_watch::PartyWatch;
 pub struct Partition<T> {
     session: Session,
     party: Arc<PartyWatch>,
-    held: Vec<(T, Hold)>,
+    held_items: Vec<(T, Hold)>,
 }
 
 /// The state of a [`Partition`], which tells its owner what to do.
@@ -42,8 +42,8 @@ pub enum PartitionState {
 impl<T> Partition<T> {
     pub(crate) fn new(session: &Session, party: PartyWatch, held: Vec<(T, Hold)>) -> Self {
         let party = Arc::new(party);
-        held.iter().for_each(|(_, hold)| hold.held().stop_at(party.clone()));
-        Self { session: session.with_current_lease(), party, held }
+        held.iter().for_each(|(_, hold)| hold.held_node().set_stop_signal(party.clone()));
+        Self { session: session.with_current_lease(), party, held_items: held }
     }
 
     /// Returns the state of the partition, without waiting for a server. It changes from
@@ -78,7 +78,7 @@ impl<T> Partition<T> {
     }
 
     fn wait<U>(&self, until: Deadline, ready: impl FnMut() -> Option<U>) -> Option<U> {
-        let nodes: Vec<_> = self.held.iter().map(|(_, hold)| hold.held()).collect();
+        let nodes: Vec<_> = self.held_items.iter().map(|(_, hold)| hold.held_node()).collect();
         // A reconnect wakes the client's list, and makes a refresh of the party due.
         let lists =
             [self.session.loss_waiters(), self.party.waiters(), &self.session.shared().waiters];
@@ -87,12 +87,12 @@ impl<T> Partition<T> {
 
     /// Whether this process may act as the owner of the items; see [`Hold::is_held`].
     pub fn is_held(&self) -> bool {
-        self.session.is_sure() && self.held.iter().all(|(_, hold)| hold.is_held())
+        self.session.is_sure() && self.held_items.iter().all(|(_, hold)| hold.is_held())
     }
 
     /// Returns why the items were lost, or `None` while they are held.
     pub fn lost(&self) -> Option<Loss> {
-        self.held.iter().find_map(|(_, hold)| hold.lost()).or_else(|| self.session.loss())
+        self.held_items.iter().find_map(|(_, hold)| hold.lost()).or_else(|| self.session.loss())
     }
 
     /// Waits up to `timeout` for the loss of the items; see [`Hold::wait_lost`].
@@ -108,13 +108,13 @@ impl<T> Partition<T> {
 
     /// Returns the items, sorted.
     pub fn items(&self) -> impl Iterator<Item = &T> {
-        self.held.iter().map(|(item, _)| item)
+        self.held_items.iter().map(|(item, _)| item)
     }
 
     /// Returns the items, sorted, each with its [`Hold`]: its fence, and transactions that succeed
     /// only while the item is held.
     pub fn iter(&self) -> impl Iterator<Item = (&T, &Hold)> {
-        self.held.iter().map(|(item, hold)| (item, hold))
+        self.held_items.iter().map(|(item, hold)| (item, hold))
     }
 
     /// Returns the [`Hold`] of an item, or `None` if the item is not in this share.
@@ -127,12 +127,12 @@ impl<T> Partition<T> {
 
     /// Returns the number of items.
     pub fn len(&self) -> usize {
-        self.held.len()
+        self.held_items.len()
     }
 
     /// Whether there are no items, because there are more members than items.
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.held_items.is_empty()
     }
 
     /// Releases the items and waits for the server to confirm it. One round trip for each.
@@ -141,7 +141,7 @@ impl<T> Partition<T> {
     /// Those of [`LockGuard::release`](crate::recipes::lock::LockGuard::release). Returns the first
     /// one, and releases the other items nevertheless.
     pub fn release(self) -> Result<()> {
-        Hold::release_all(self.held.into_iter().map(|(_, hold)| hold))
+        Hold::release_all(self.held_items.into_iter().map(|(_, hold)| hold))
     }
 }
 

@@ -95,7 +95,7 @@ pub struct Partitioner<T> {
     identifier: Arc<str>,
     /// Sorted, without duplicates.
     items: Arc<[T]>,
-    settle: Duration,
+    settle_time: Duration,
     /// The members as they were listed last, and since when no change was seen.
     stable_members: Arc<Mutex<Option<(ChildNames, Instant)>>>,
 }
@@ -136,7 +136,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
             party,
             identifier,
             items,
-            settle: DEFAULT_SETTLE_TIME,
+            settle_time: DEFAULT_SETTLE_TIME,
             stable_members: Arc::default(),
         })
     }
@@ -156,7 +156,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
     /// After a change, a waiting member lists the party again after a tenth of this time, or after
     /// 1 s if that is less. So the changes in between cost one list together.
     pub fn settle(mut self, time: Duration) -> Self {
-        self.settle = time;
+        self.settle_time = time;
         self
     }
 
@@ -211,11 +211,11 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         let mut stable_members = self.stable_members.lock();
         let same = stable_members.take().filter(|(before, _)| *before == members);
         let (_, since) = stable_members.insert(same.unwrap_or_else(|| (members, Instant::now())));
-        Deadline(since.checked_add(self.settle))
+        Deadline(since.checked_add(self.settle_time))
     }
 
     /// Returns the lock of an item.
-    fn queue(&self, item: &T) -> Result<LockQueue> {
+    fn item_lock(&self, item: &T) -> Result<LockQueue> {
         let path = lock_path(&self.target, item);
         let queue = LockQueue::new(&self.target.client, &path, ContenderRole::Lock, "partitioner")?;
         Ok(queue.acl(self.target.acl.iter().cloned()))
@@ -224,7 +224,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
     /// Returns the items of the member whose node is `node`, given the `children` of the party.
     /// Returns `None` if that node is missing, or if another member has the same identifier. That
     /// is usually an earlier run of this process, whose session has not expired yet.
-    fn share(&self, children: &ChildNames, node: &str) -> Option<Vec<&T>> {
+    fn assigned_items(&self, children: &ChildNames, node: &str) -> Option<Vec<&T>> {
         let mut members: Vec<_> = children.iter().map(identifier_in).collect();
         members.sort_unstable();
         let namesakes = members.iter().filter(|member| **member == &*self.identifier).count();
@@ -281,11 +281,13 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let target = &self.partitioner.target;
         let node = path::name(self.path());
         target.run(target.deadline(), "try_acquire", |call| {
-            call.in_a_session(&target.client, |session| self.try_in(session, node, call))
+            call.in_a_session(&target.client, |session| {
+                self.try_acquire_in_session(session, node, call)
+            })
         })
     }
 
-    fn try_in(
+    fn try_acquire_in_session(
         &self,
         session: &Session,
         node: &str,
@@ -295,11 +297,11 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
             Err(error) if error.is_no_node() => return Ok(None),
             listed => listed?,
         };
-        let Some(share) = self.partitioner.share(&children, node) else { return Ok(None) };
+        let Some(share) = self.partitioner.assigned_items(&children, node) else { return Ok(None) };
         let watch = PartyWatch::new(session, children, watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
-            let queue = self.partitioner.queue(item)?;
+            let queue = self.partitioner.item_lock(item)?;
             match call.interrupted_by(&watch).try_to(|call| queue.acquire_in_session(session, call))
             {
                 Ok(Some(hold)) => held.push((item.clone(), hold)),
@@ -334,12 +336,12 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let target = &self.partitioner.target;
         target.run(deadline, ("acquire", "its share"), |call| {
             // The locks end with the session; the membership joins again in the next one.
-            call.in_a_session(&target.client, |session| self.acquire_in(session, call))
+            call.in_a_session(&target.client, |session| self.acquire_in_session(session, call))
         })
     }
 
     /// Acquires the share, as long as the session lives.
-    fn acquire_in(&self, session: &Session, call: &Call<'_>) -> Result<Partition<T>> {
+    fn acquire_in_session(&self, session: &Session, call: &Call<'_>) -> Result<Partition<T>> {
         loop {
             let (share, watch) = self.await_share(session, call)?;
             if let Some(held) = self.acquire_locks(share, &watch, session, call)? {
@@ -368,7 +370,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 }
                 listed => listed?,
             };
-            let share = self.partitioner.share(&children, node);
+            let share = self.partitioner.assigned_items(&children, node);
             let settled = match share {
                 Some(_) => self.partitioner.settle_deadline(children.clone()),
                 None => Deadline::NEVER,
@@ -380,7 +382,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 (WakeReason::Event, _) => {
                     *self.partitioner.stable_members.lock() = None;
                     // Otherwise each of N members that start together would list N names N times.
-                    call.pause((self.partitioner.settle / 10).min(MAX_RELIST_DELAY))?;
+                    call.pause((self.partitioner.settle_time / 10).min(MAX_RELIST_DELAY))?;
                 }
                 _ => {}
             }
@@ -399,7 +401,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         let until_change = call.interrupted_by(watch);
         let mut held = Vec::with_capacity(share.len());
         for item in share {
-            match self.partitioner.queue(item)?.acquire_in_session(session, &until_change) {
+            match self.partitioner.item_lock(item)?.acquire_in_session(session, &until_change) {
                 Ok(hold) => held.push((item.clone(), hold)),
                 Err(error) => {
                     call.check()?;

@@ -35,7 +35,7 @@ macro_rules! party_methods {
             /// # Errors
             /// See [`PersistentNode::keep`](crate::recipes::PersistentNode::keep).
             pub fn join(&self) -> Result<Membership> {
-                self.node().keep_as("join", self.target.deadline()).map(Membership)
+                self.new_member_node().keep_as("join", self.target.deadline()).map(Membership)
             }
 
             /// Like [`join`](Self::join), but returns the handle at once, even while no server can
@@ -44,7 +44,7 @@ macro_rules! party_methods {
             /// # Errors
             /// See [`PersistentNode::start`].
             pub fn start(&self) -> Result<Membership> {
-                self.node().start().map(Membership)
+                self.new_member_node().start().map(Membership)
             }
 
             /// Reads the members, and keeps them in memory and up to date. Waits up to the client's
@@ -53,7 +53,8 @@ macro_rules! party_methods {
             /// # Errors
             /// See [`Cache::open`].
             pub fn open_cache(&self) -> Result<MemberCache> {
-                Ok(MemberCache::new(Cache::open(&self.target.client, self.path())?, Self::identify))
+                let cache = Cache::open(&self.target.client, self.path())?;
+                Ok(MemberCache::new(cache, Self::member_identifier))
             }
 
             /// Like [`open_cache`](Self::open_cache), but returns at once, even while no server can
@@ -62,7 +63,8 @@ macro_rules! party_methods {
             /// # Errors
             /// [`Error::Closed`](crate::Error::Closed).
             pub fn start_cache(&self) -> Result<MemberCache> {
-                Ok(MemberCache::new(Cache::start(&self.target.client, self.path())?, Self::identify))
+                let cache = Cache::start(&self.target.client, self.path())?;
+                Ok(MemberCache::new(cache, Self::member_identifier))
             }
 
             /// Returns the number of members. One round trip.
@@ -71,7 +73,7 @@ macro_rules! party_methods {
             /// Only the errors that every call can return; see [`Error`](crate::Error).
             pub fn count(&self) -> Result<usize> {
                 let names = children::names(&self.target, "count")?;
-                Ok(names.iter().filter(|name| Self::identify(name, &[]).is_some()).count())
+                Ok(names.iter().filter(|name| Self::member_identifier(name, &[]).is_some()).count())
             }
 
             /// Ends all current calls of [`join`](Self::join) on this handle and its clones.
@@ -163,15 +165,16 @@ impl Party {
     /// # Errors
     /// Only the errors that every call can return; see [`Error`](crate::Error).
     pub fn members(&self) -> Result<Vec<Member>> {
-        Member::read_all(&self.target, Self::identify)
+        Member::read_all(&self.target, Self::member_identifier)
     }
 
-    fn identify(name: &str, data: &[u8]) -> Option<Vec<u8>> {
+    fn member_identifier(name: &str, data: &[u8]) -> Option<Vec<u8>> {
         if name.contains(MEMBER_NAME_MARK) { Some(data.to_vec()) } else { None }
     }
 
-    pub(crate) fn node(&self) -> PersistentNode {
-        let name = self.target.below(&format!("{}{MEMBER_NAME_MARK}", NameStyle::Kazoo.unique("")));
+    pub(crate) fn new_member_node(&self) -> PersistentNode {
+        let name =
+            self.target.below(&format!("{}{MEMBER_NAME_MARK}", NameStyle::Kazoo.unique_name("")));
         PersistentNode::of(self.target.at(name), self.identifier.clone())
     }
 }
@@ -190,7 +193,7 @@ impl ShallowParty {
     /// `identifier` cannot be part of the name of a node.
     pub fn new(client: &Client, path: &str, identifier: &str) -> Result<Self> {
         let target = Target::new(client, "shallow_party", path)?;
-        children::child(&target, "shallow_party", &format!("-{identifier}"))?;
+        children::child_target(&target, "shallow_party", &format!("-{identifier}"))?;
         Ok(Self { target, identifier: identifier.into() })
     }
 
@@ -203,12 +206,12 @@ impl ShallowParty {
         Ok(names.iter().map(|name| identifier_in(name).to_owned()).collect())
     }
 
-    fn identify(name: &str, _data: &[u8]) -> Option<Vec<u8>> {
+    fn member_identifier(name: &str, _data: &[u8]) -> Option<Vec<u8>> {
         Some(identifier_in(name).into())
     }
 
-    pub(crate) fn node(&self) -> PersistentNode {
-        let name = format!("{}-{}", NameStyle::Kazoo.unique(""), self.identifier);
+    pub(crate) fn new_member_node(&self) -> PersistentNode {
+        let name = format!("{}-{}", NameStyle::Kazoo.unique_name(""), self.identifier);
         PersistentNode::of(
             self.target.at(self.target.below(&name)),
             self.identifier.as_bytes().into(),

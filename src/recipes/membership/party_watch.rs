@@ -54,7 +54,7 @@ impl PartyWatch {
     }
 
     /// Lists the members in the background, and sets the signal if they have changed.
-    fn compare(&self) {
+    fn compare_members(&self) {
         let list = Arc::downgrade(&self.list);
         self.background.read(op::GetChildren::new(self.list.watch.path()), move |_, names| {
             let Some(list) = list.upgrade() else { return };
@@ -85,7 +85,7 @@ impl Signal for PartyWatch {
         if scope.reread_reason(&reread, false).is_some() {
             *reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
             if !self.is_set() {
-                self.compare();
+                self.compare_members();
             }
         }
         reread.deadline()

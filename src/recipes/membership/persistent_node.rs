@@ -192,12 +192,13 @@ impl PersistentNode {
     }
 
     /// Starts the task that creates the node. Dropping the handle ends it and deletes the node.
-    fn start_keeper(&self, op: &'static str, is_awaited: bool) -> Result<KeptNode> {
+    fn start_keeper(&self, op: &'static str, is_create_awaited: bool) -> Result<KeptNode> {
         if let NodeLifetime::Ttl(ttl) = self.lifetime {
             // Validate the TTL here, before the keeper creates any parent.
             op::Create::new(self.path()).ttl(ttl).check(&self.target.client.scope().chroot)?;
         }
-        let shared = KeeperShared::new(&self.target, self.lifetime, self.data.clone(), is_awaited);
+        let shared =
+            KeeperShared::new(&self.target, self.lifetime, self.data.clone(), is_create_awaited);
         let keeper = node_keeper::start(&shared, &self.target.client, op)?;
         Ok(KeptNode { target: self.target.with_own_cancel(), shared, keeper })
     }
@@ -260,11 +261,11 @@ impl KeptNode {
         if !self.target.client.state().is_connected() {
             return false;
         }
-        let is_taken = {
+        let is_name_taken = {
             let state = self.shared.state.lock();
-            state.is_taken && !state.is_ended && state.last_error.is_none()
+            state.is_name_taken && !state.is_ended && state.last_error.is_none()
         };
-        is_taken || self.is_present()
+        is_name_taken || self.is_present()
     }
 
     /// Waits up to `timeout` until the [`presence`](Self::presence) differs from `known`, and
@@ -307,7 +308,7 @@ impl KeptNode {
         self.keeper.wake();
         self.target.run(self.target.deadline(), "set_data", |call| {
             let written = self.shared.state.wait(call, |state| {
-                let refused = state.refused.as_ref().filter(|refused| refused.0 >= wanted);
+                let refused = state.last_refusal.as_ref().filter(|refused| refused.0 >= wanted);
                 if let Some((_, error)) = refused {
                     return Some(Err(error.clone().with_at(call.at())));
                 }
@@ -383,10 +384,10 @@ impl KeptNode {
             if state.is_ended {
                 return Some(Err(state.failure(call)));
             }
-            if state.is_taken && is_try { Some(Ok(false)) } else { None }
+            if state.is_name_taken && is_try { Some(Ok(false)) } else { None }
         });
         match made {
-            Err(Error::Timeout { at, .. }) if self.shared.state.lock().is_taken => {
+            Err(Error::Timeout { at, .. }) if self.shared.state.lock().is_name_taken => {
                 Err(Error::Recipe { why: RecipeError::TimedOut { awaited: "the name" }, at })
             }
             made => made?,
@@ -416,7 +417,7 @@ impl KeeperState {
         Presence {
             czxid: node.map(|node| node.czxid),
             session_id: node.map(|node| node.session.id()),
-            made: self.creations,
+            made: self.creation_count,
         }
     }
 

@@ -224,7 +224,7 @@ impl HoldAcquirer<'_> {
     ) -> Result<PendingHold> {
         // Kazoo stores one id for each consumer. Here the threads of one session compete too, so
         // each hold has its own id.
-        let id = NameStyle::Kazoo.unique("").into_bytes();
+        let id = NameStyle::Kazoo.unique_name("").into_bytes();
         let hold_path = self.holds.below(&item.entry.name);
         let item_path = item.path.clone();
         let mut ops = match item_op {

@@ -356,7 +356,7 @@ impl<I> ConsumerThread<'_, I> {
                     Err(source)
                 }
             };
-            self.worker.after_round(round, self.target.may_renew())?;
+            self.worker.finish_round(round, self.target.may_renew_session())?;
         }
         Ok(())
     }
@@ -364,7 +364,7 @@ impl<I> ConsumerThread<'_, I> {
     /// Waits for items, until the consumer is closed.
     fn next_batch(&self) -> Result<Vec<I>> {
         let builder = &self.builder;
-        self.worker.until_closed(&self.target.client, "consumer", &self.target.path, |call| {
+        self.worker.run_until_closed(&self.target.client, "consumer", &self.target.path, |call| {
             builder.queue.next_batch(builder.batch, &self.stop, call)
         })
     }

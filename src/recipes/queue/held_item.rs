@@ -126,7 +126,7 @@ impl HeldItem {
 
     /// Makes `should_stop` report the consumer's stop request.
     pub(crate) fn stop_at(&mut self, stop: &Arc<StopRequest>) {
-        self.held.stop_at(stop.clone());
+        self.held.set_stop_signal(stop.clone());
         self.stop = Some(stop.clone());
     }
 
@@ -201,7 +201,7 @@ impl HeldItem {
             if let Some(error) = lost_reply {
                 if !self.hold_exists(call)? {
                     self.check_item_removed(error, call)?;
-                    self.hold.disarm();
+                    self.hold.skip_delete_on_drop();
                     return Ok(Vec::new());
                 }
                 call.note_not_applied();
@@ -210,7 +210,7 @@ impl HeldItem {
             let transaction = self.removal().and(more.clone());
             match call.write(&self.hold.session, transaction, Repeat::IfNotApplied) {
                 Ok(results) => {
-                    self.hold.disarm();
+                    self.hold.skip_delete_on_drop();
                     renew_if_due(&self.target.client, &self.path);
                     return Ok(results);
                 }
@@ -328,7 +328,7 @@ impl HeldItem {
                 Err(error) => return Err(error),
             }
         }
-        self.hold.disarm();
+        self.hold.skip_delete_on_drop();
         Ok(())
     }
 

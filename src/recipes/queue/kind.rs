@@ -93,7 +93,7 @@ impl QueueKind {
                 None => "queue-".to_owned(),
             }),
             Self::Delay => {
-                match clock::ms_of(due.unwrap_or_else(|| clock::after(Duration::ZERO))) {
+                match clock::to_epoch_ms(due.unwrap_or_else(|| clock::after(Duration::ZERO))) {
                     Some(ms) => Ok(due_prefix(ms)),
                     None => Err("an item is due after 1970, at a time that a clock can show"),
                 }
@@ -131,7 +131,7 @@ impl QueueKind {
             Self::Priority | Self::CuratorPriority if entry.rank != NO_PRIORITY => {
                 item.priority = i32::try_from(entry.rank).ok();
             }
-            Self::Delay => item.due = Some(clock::time_of(entry.rank)),
+            Self::Delay => item.due = Some(clock::from_epoch_ms(entry.rank)),
             Self::Id => item.id = Some(entry.id().to_owned()),
             Self::Priority | Self::CuratorPriority | Self::Simple => {}
         }

@@ -25,7 +25,7 @@ impl ItemStore {
         if self.kind != QueueKind::Delay {
             return Ok(None);
         }
-        Ok(first.map(|first| clock::time_of(first.rank)))
+        Ok(first.map(|first| clock::from_epoch_ms(first.rank)))
     }
 
     pub(crate) fn contains(&self, id: &str) -> Result<bool> {

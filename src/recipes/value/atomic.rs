@@ -285,7 +285,7 @@ impl AtomicValue {
                 Some(Promotion { lock, tries }) if conflicts >= *tries && lock_guard.is_none() => {
                     // The lock is acquired in the same call, so an earlier cancel ends this wait
                     // too.
-                    lock_guard = Some(lock.clone().queue().acquire_in_call(call)?);
+                    lock_guard = Some(lock.clone().into_queue().acquire_in_call(call)?);
                 }
                 _ => back_off(conflicts, started.elapsed(), call)?,
             }

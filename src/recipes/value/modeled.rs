@@ -81,7 +81,7 @@ impl<T> Modeled<T> {
     /// # Errors
     /// [`Error::Invalid`] if `name` is not a legal name of a node.
     pub fn child(&self, name: &str) -> Result<Self> {
-        let target = children::child(&self.target, "child", name)?;
+        let target = children::child_target(&self.target, "child", name)?;
         Ok(Self { target, codec: self.codec.clone() })
     }
 
@@ -189,7 +189,7 @@ impl<T> Modeled<T> {
         self.run("put_fenced", |call| {
             match self.put_fenced_in_call(&bytes, hold, &call.interrupted_by(session)) {
                 Err(Error::Transaction { index: 0, code: Code::NoNode, .. }) => {
-                    hold.held().deletion().report();
+                    hold.held_node().deletion().report();
                     Err(call.error(RecipeError::NotHeld))
                 }
                 Err(Error::Recipe { why: RecipeError::Cancelled, .. }) if !session.is_sure() => {
@@ -244,7 +244,7 @@ impl<T> Modeled<T> {
     pub fn values(&self) -> Result<BTreeMap<String, (T, Stat)>> {
         let children = children::read(&self.target, "values", |_| true)?;
         let value = |child: children::Child| {
-            if let Some(refused) = child.refused {
+            if let Some(refused) = child.read_error {
                 return Err(refused);
             }
             let at = At::new("values", self.target.below(&child.name));

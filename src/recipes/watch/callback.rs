@@ -134,9 +134,9 @@ impl<S: WatchedPart> CallbackWatch<S> {
         !self.is_stopped() && self.freshness.is_fresh(&self.client)
     }
 
-    /// See [`Freshness::is_current`].
+    /// See [`Freshness::is_fresh_or_updating`].
     pub(crate) fn is_current(&self) -> bool {
-        self.freshness.is_current(&self.client)
+        self.freshness.is_fresh_or_updating(&self.client)
     }
 
     pub(crate) fn stop(&self) {

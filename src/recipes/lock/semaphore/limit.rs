@@ -14,7 +14,7 @@ use crate::error::{Error, RecipeError, Result};
 #[derive(Clone, Debug)]
 pub(super) struct LeaseLimit {
     /// The maximum that the handle was created with.
-    pub(super) own: u32,
+    pub(super) own_max: u32,
     pub(super) storage: LimitStorage,
 }
 
@@ -32,7 +32,7 @@ pub(super) enum LimitStorage {
 
 impl LeaseLimit {
     /// Returns the path of the node that stores the maximum. `semaphore` is the semaphore's path.
-    pub(super) fn node<'a>(&'a self, semaphore: &'a str) -> Option<&'a str> {
+    pub(super) fn node_path<'a>(&'a self, semaphore: &'a str) -> Option<&'a str> {
         match &self.storage {
             LimitStorage::Nowhere => None,
             LimitStorage::OnNode | LimitStorage::OnNodeFollowed => Some(semaphore),
@@ -68,16 +68,16 @@ impl LeaseLimit {
                 (Some(stored), LimitStorage::OnNodeFollowed) => {
                     Ok(u32::try_from(stored).unwrap_or(0))
                 }
-                (Some(stored), _) if stored != i64::from(self.own) => {
-                    Err(RecipeError::LimitMismatch { stored, own: self.own })
+                (Some(stored), _) if stored != i64::from(self.own_max) => {
+                    Err(RecipeError::LimitMismatch { stored, own: self.own_max })
                 }
-                _ => Ok(self.own),
+                _ => Ok(self.own_max),
             },
         }
     }
 
     /// Refuses a maximum that the node cannot store.
-    pub(super) fn check(max: u32, op: &'static str, path: &str) -> Result<()> {
+    pub(super) fn check_range(max: u32, op: &'static str, path: &str) -> Result<()> {
         if i32::try_from(max).is_err() {
             return Err(Error::invalid(op, path, "at most 2147483647 leases"));
         }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     fn read(storage: LimitStorage, data: &[u8]) -> Result<u32> {
-        let limit = LeaseLimit { own: 3, storage };
+        let limit = LeaseLimit { own_max: 3, storage };
         limit
             .decode(data)
             .map_err(|why| Error::Recipe { why, at: crate::At::new("acquire", "/sem") })
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(read(count(), &[0, 0, 1, 0]).unwrap(), 256);
         assert_eq!(read(count(), &(-1_i32).to_be_bytes()).unwrap(), 0);
         assert_eq!(why(read(count(), b"3")), RecipeError::Unreadable);
-        assert_eq!(LeaseLimit { own: 3, storage: count() }.encode(258), [0, 0, 1, 2]);
-        assert_eq!(LeaseLimit { own: 3, storage: LimitStorage::OnNode }.encode(258), b"258");
+        assert_eq!(LeaseLimit { own_max: 3, storage: count() }.encode(258), [0, 0, 1, 2]);
+        assert_eq!(LeaseLimit { own_max: 3, storage: LimitStorage::OnNode }.encode(258), b"258");
     }
 }

@@ -91,11 +91,11 @@ impl Semaphore {
     /// 2147483647.
     pub fn new(client: &Client, path: &str, max: u32) -> Result<Self> {
         let target = Target::new(client, "semaphore", path)?;
-        LeaseLimit::check(max, "semaphore", path)?;
+        LeaseLimit::check_range(max, "semaphore", path)?;
         if max == 0 {
             return Err(Error::invalid("semaphore", path, "the maximum is 0"));
         }
-        let limit = LeaseLimit { own: max, storage: LimitStorage::OnNode };
+        let limit = LeaseLimit { own_max: max, storage: LimitStorage::OnNode };
         Ok(Self { target, limit, identifier: [].into(), style: NameStyle::Kazoo })
     }
 
@@ -242,7 +242,7 @@ impl Semaphore {
         self.run("holders", |call| {
             let target = self.target.at(self.leases_path());
             let leases =
-                children::read_chosen(&target, call, |names| self.leases(names).collect())?;
+                children::read_chosen(&target, call, |names| self.lease_names(names).collect())?;
             let mut holders: Vec<_> = leases.into_iter().map(Contender::of).collect();
             holders.sort_by_key(|holder| holder.fence);
             Ok(holders)
@@ -255,9 +255,11 @@ impl Semaphore {
     /// See [`acquire`](Self::acquire).
     pub fn get_max(&self) -> Result<u32> {
         self.run("get_max", |call| {
-            let Some(node) = self.limit.node(self.path()) else { return Ok(self.limit.own) };
+            let Some(node) = self.limit.node_path(self.path()) else {
+                return Ok(self.limit.own_max);
+            };
             match call.read(&self.target.client, op::GetData::new(node)) {
-                Err(error) if error.is_no_node() => Ok(self.limit.own),
+                Err(error) if error.is_no_node() => Ok(self.limit.own_max),
                 data => self.limit.decode(&data?.0).map_err(|why| call.error(why)),
             }
         })
@@ -270,8 +272,8 @@ impl Semaphore {
     /// [`Error::Invalid`] unless the handle [follows](Self::follow_max) the stored maximum or uses
     /// a [shared count](Self::shared_count), and for numbers above 2147483647.
     pub fn set_max(&self, max: u32) -> Result<()> {
-        LeaseLimit::check(max, "set_max", self.path())?;
-        let node = match self.limit.node(self.path()) {
+        LeaseLimit::check_range(max, "set_max", self.path())?;
+        let node = match self.limit.node_path(self.path()) {
             Some(node) if self.limit.is_followed() => node,
             _ => {
                 let why = "this handle does not follow a stored maximum (see `follow_max`)";
@@ -284,7 +286,7 @@ impl Semaphore {
                 let set = op::SetData::new(node, &bytes);
                 match call.write(&self.target.client, set, Repeat::Idempotent) {
                     Err(error) if error.is_no_node() => {
-                        self.limit_node(&bytes).create(call, &self.target.client, node)?;
+                        self.limit_node_options(&bytes).create(call, &self.target.client, node)?;
                     }
                     set => return set.map(drop),
                 }
@@ -315,9 +317,9 @@ impl Semaphore {
             self.ensure_node_with_max(call)?;
         }
         if call.is_try_only() {
-            self.check_free(count, call)?;
+            self.end_try_if_full(count, call)?;
         }
-        let mut leases = self.lock().while_held(call, |lock| {
+        let mut leases = self.lock_queue().while_held(call, |lock| {
             self.wait_for_free_leases(count, lock.session(), call)?;
             let leases = (0..count).map(|_| self.take_lease(&lock, call));
             let leases: Option<Vec<_>> = leases.collect::<Result<_>>()?;
@@ -337,13 +339,13 @@ impl Semaphore {
         if call.exists(client, path)?.exists() {
             return Ok(());
         }
-        let data = &self.limit.encode(self.limit.own);
+        let data = &self.limit.encode(self.limit.own_max);
         EnsurePath { data, ..EnsurePath::parents(acl) }.create(&call.auxiliary(), client, path)
     }
 
     /// Ends a `try_` call if too few leases are free, before the call takes the lock and delays
     /// other clients.
-    fn check_free(&self, count: u32, call: &Call<'_>) -> Result<()> {
+    fn end_try_if_full(&self, count: u32, call: &Call<'_>) -> Result<()> {
         let usage = call.in_a_session(&self.target.client, |session| {
             let read = || self.read_usage(session, UsageRead::List, call);
             call.read_with_sync_fallback(session, |usage| usage.has_free(count), read)
@@ -353,7 +355,7 @@ impl Semaphore {
 
     fn wait_for_free_leases(&self, count: u32, client: &Client, call: &Call<'_>) -> Result<()> {
         // The first read sets no watches, because usually enough leases are free.
-        let is_list_cheap = self.limit.own <= MAX_LISTED_LEASES;
+        let is_list_cheap = self.limit.own_max <= MAX_LISTED_LEASES;
         let first_read = if is_list_cheap || call.is_try_only() {
             UsageRead::List
         } else {
@@ -378,15 +380,15 @@ impl Semaphore {
         };
         let options = NodeOptions {
             parent: &self.leases_path(),
-            parent_data: &self.leases_data(),
-            unique: self.style.unique(mark),
+            parent_data: &self.leases_parent_data(),
+            unique_name: self.style.unique_name(mark),
             mode,
             data: &self.identifier,
             acl: &self.target.acl,
         };
-        let own_node = ProtectedNode::create_under(lock.own_node(), &options, call)?;
+        let own_node = ProtectedNode::create_if_lock_held(lock.own_node(), &options, call)?;
         Ok(own_node.map(Hold::new).map(|mut hold| {
-            hold.refresh();
+            hold.ignore_past_silence();
             SemaphoreGuard(hold)
         }))
     }
@@ -417,7 +419,7 @@ impl Semaphore {
         let mut watches = Vec::new();
         let pending_count = submit_count(client, &leases_path, how, &mut watches, call)?;
         let mut pending_max = None;
-        if let Some(node) = self.limit.node(self.path()) {
+        if let Some(node) = self.limit.node_path(self.path()) {
             let read = op::GetData::new(node);
             let pending = if how == UsageRead::ListAndWatch && self.limit.is_followed() {
                 let (pending, watch) =
@@ -430,25 +432,25 @@ impl Semaphore {
             pending_max = Some((node, pending));
         }
 
-        let Some(leased) = self.wait_for_count(pending_count, call)? else {
-            let data = &self.leases_data();
+        let Some(lease_count) = self.wait_for_count(pending_count, call)? else {
+            let data = &self.leases_parent_data();
             let parent = EnsurePath { data, ..EnsurePath::parents(&self.target.acl) };
             parent.create(&call.auxiliary(), client, &leases_path)?;
             return Ok(None);
         };
-        let mut max = self.limit.own;
+        let mut max = self.limit.own_max;
         if let Some((node, pending)) = pending_max {
             match call.wait(pending) {
                 Ok((data, _)) => max = self.limit.decode(&data).map_err(|why| call.error(why))?,
                 Err(error) if error.is_no_node() => {
-                    let data = self.limit.encode(self.limit.own);
-                    self.limit_node(&data).create(&call.auxiliary(), client, node)?;
+                    let data = self.limit.encode(self.limit.own_max);
+                    self.limit_node_options(&data).create(&call.auxiliary(), client, node)?;
                     return Ok(None);
                 }
                 Err(error) => return Err(error),
             }
         }
-        Ok(Some(LeaseUsage { max, leased, watches }))
+        Ok(Some(LeaseUsage { max, lease_count, watches }))
     }
 
     /// Returns the number of leases, or `None` if their parent is missing.
@@ -456,7 +458,7 @@ impl Semaphore {
         match pending {
             PendingCount::Listing(pending) => match call.wait(pending) {
                 Err(error) if error.is_no_node() => Ok(None),
-                children => Ok(Some(self.leases(&children?).count())),
+                children => Ok(Some(self.lease_names(&children?).count())),
             },
             PendingCount::Stat(pending) => Ok(match call.wait_exists(pending)?.0 {
                 Existence::Absent => None,
@@ -467,7 +469,7 @@ impl Semaphore {
     }
 
     /// Describes the node that stores the maximum. It is never a container.
-    fn limit_node<'a>(&'a self, data: &'a [u8]) -> EnsurePath<'a> {
+    fn limit_node_options<'a>(&'a self, data: &'a [u8]) -> EnsurePath<'a> {
         EnsurePath {
             mode: Some(CreateMode::Persistent),
             data,
@@ -476,14 +478,20 @@ impl Semaphore {
     }
 
     /// Returns the lock under which leases are taken.
-    fn lock(&self) -> LockQueue {
+    fn lock_queue(&self) -> LockQueue {
         let path = match self.style {
             NameStyle::Kazoo => format!("{}-__lock__", self.path()),
             NameStyle::Curator => self.target.below("locks"),
         };
         let target = self.target.at(path);
         let identifier = self.identifier.clone();
-        LockQueue { target, identifier, style: self.style, role: ContenderRole::Lock, record: None }
+        LockQueue {
+            target,
+            identifier,
+            style: self.style,
+            role: ContenderRole::Lock,
+            record_child: None,
+        }
     }
 
     /// Returns the path of the leases' parent.
@@ -495,16 +503,16 @@ impl Semaphore {
     }
 
     /// Returns the data with which the leases' parent is created.
-    fn leases_data(&self) -> Vec<u8> {
-        match self.limit.node(self.path()) {
-            Some(node) if *node == *self.leases_path() => self.limit.encode(self.limit.own),
+    fn leases_parent_data(&self) -> Vec<u8> {
+        match self.limit.node_path(self.path()) {
+            Some(node) if *node == *self.leases_path() => self.limit.encode(self.limit.own_max),
             _ => Vec::new(),
         }
     }
 
     /// Returns the children that are leases. (Kazoo counts all children, so it may admit fewer
     /// clients than this crate, but never more.)
-    fn leases<'c>(&self, children: &'c ChildNames) -> impl Iterator<Item = &'c str> + use<'c> {
+    fn lease_names<'c>(&self, children: &'c ChildNames) -> impl Iterator<Item = &'c str> + use<'c> {
         let style = self.style;
         children.iter().filter(move |name| match style {
             NameStyle::Kazoo => name.len() == 32 && name.bytes().all(|b| b.is_ascii_hexdigit()),
@@ -513,7 +521,7 @@ impl Semaphore {
     }
 
     fn check_count(&self, count: u32, op: &'static str) -> Result<()> {
-        if count == 0 || (count > self.limit.own && !self.limit.is_followed()) {
+        if count == 0 || (count > self.limit.own_max && !self.limit.is_followed()) {
             return Err(Error::invalid(op, self.path(), "there are never that many leases"));
         }
         Ok(())
@@ -563,14 +571,14 @@ enum PendingCount {
 /// How many leases are taken, and how many are allowed.
 struct LeaseUsage {
     max: u32,
-    leased: usize,
+    lease_count: usize,
     /// Only [`UsageRead::ListAndWatch`] sets watches.
     watches: Vec<Watch>,
 }
 
 impl LeaseUsage {
     fn has_free(&self, count: u32) -> bool {
-        self.leased as u64 + u64::from(count) <= u64::from(self.max)
+        self.lease_count as u64 + u64::from(count) <= u64::from(self.max)
     }
 }
 

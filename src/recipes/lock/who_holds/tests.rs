@@ -28,7 +28,7 @@ fn decide<'a>(
     own: &str,
     rivals: &[NamePattern<'_>],
     leases: usize,
-) -> Decision<'a> {
+) -> LockDecision<'a> {
     super::decide(each(children), own, rivals, leases)
 }
 
@@ -36,8 +36,8 @@ fn ordered<'a>(children: &'a [String], patterns: &[NamePattern<'_>]) -> Vec<&'a 
     super::ordered(each(children), patterns)
 }
 
-fn obstacle(children: &[String]) -> Obstacle<'_> {
-    super::obstacle(each(children))
+fn renewal_obstacle(children: &[String]) -> RenewalObstacle<'_> {
+    super::renewal_obstacle(each(children))
 }
 
 fn lock(guid: impl std::fmt::Display, sequence: i32) -> String {
@@ -52,7 +52,7 @@ fn holders(children: &[String], leases: usize) -> Vec<ContenderName<'_>> {
             ContenderKind::Shared => EXCLUSIVE,
             _ => EXCLUSIVE_AND_SHARED,
         };
-        decide(children, contender.name, rivals, leases) == Decision::Held
+        decide(children, contender.name, rivals, leases) == LockDecision::Held
     })
     .collect()
 }
@@ -61,17 +61,17 @@ fn holders(children: &[String], leases: usize) -> Vec<ContenderName<'_>> {
 fn first_holds_and_each_other_waits_for_the_one_before() {
     let names = children(&["b__lock__0000000002", "a__lock__0000000003", "c__lock__0000000001"]);
     let decided = |own| decide(&names, own, EXCLUSIVE, 1);
-    assert_eq!(decided("c__lock__0000000001"), Decision::Held);
+    assert_eq!(decided("c__lock__0000000001"), LockDecision::Held);
     assert_eq!(
         decided("b__lock__0000000002"),
-        Decision::Wait { predecessor: "c__lock__0000000001" }
+        LockDecision::Wait { predecessor: "c__lock__0000000001" }
     );
     assert_eq!(
         decided("a__lock__0000000003"),
-        Decision::Wait { predecessor: "b__lock__0000000002" }
+        LockDecision::Wait { predecessor: "b__lock__0000000002" }
     );
-    assert_eq!(decided("d__lock__0000000001"), Decision::Missing);
-    assert_eq!(decided("no number"), Decision::Missing);
+    assert_eq!(decided("d__lock__0000000001"), LockDecision::Missing);
+    assert_eq!(decided("no number"), LockDecision::Missing);
     assert_eq!(
         ordered(&names, EXCLUSIVE).concat(),
         "c__lock__0000000001b__lock__0000000002a__lock__0000000003"
@@ -81,12 +81,15 @@ fn first_holds_and_each_other_waits_for_the_one_before() {
 #[test]
 fn used_up_parent_waits_for_valid_contenders_and_gives_up_for_strangers() {
     let valid = [lock("a", 7), lock("b", i32::MAX - 1), lock("c", i32::MAX), lock("d", -5)];
-    assert_eq!(obstacle(&valid), Obstacle::ValidContender(&valid[1]));
-    assert_eq!(obstacle(&valid[2..]), Obstacle::None);
-    assert_eq!(obstacle(&[]), Obstacle::None);
+    assert_eq!(renewal_obstacle(&valid), RenewalObstacle::ValidContender(&valid[1]));
+    assert_eq!(renewal_obstacle(&valid[2..]), RenewalObstacle::None);
+    assert_eq!(renewal_obstacle(&[]), RenewalObstacle::None);
     let reader = children(&["r__rlock__0000000007", "c__lock__2147483647"]);
-    assert_eq!(obstacle(&reader), Obstacle::ValidContender("r__rlock__0000000007"));
-    assert_eq!(obstacle(&children(&["config", "a__lock__0000000007"])), Obstacle::ForeignChild);
+    assert_eq!(renewal_obstacle(&reader), RenewalObstacle::ValidContender("r__rlock__0000000007"));
+    assert_eq!(
+        renewal_obstacle(&children(&["config", "a__lock__0000000007"])),
+        RenewalObstacle::ForeignChild
+    );
 }
 
 #[test]
@@ -139,10 +142,10 @@ fn go_lock_is_predecessor_of_kazoo_lock() {
     let go = "_c_8eb33557-3c2f-4a3c-8eb3-35573c2f4a3c-lock-0000000031";
     let kazoo = "514e5a831836450cb1a56c741e990fd8__lock__0000000032";
     let names = children(&["hello", go, "_c_8eb33557-lock-00000000", kazoo]);
-    assert_eq!(decide(&names, kazoo, EXCLUSIVE, 1), Decision::Wait { predecessor: go });
-    assert_eq!(decide(&names, go, EXCLUSIVE, 1), Decision::Held);
+    assert_eq!(decide(&names, kazoo, EXCLUSIVE, 1), LockDecision::Wait { predecessor: go });
+    assert_eq!(decide(&names, go, EXCLUSIVE, 1), LockDecision::Held);
     let kazoo_only = [NamePattern::KAZOO_LOCK];
-    assert_eq!(decide(&names, kazoo, &kazoo_only, 1), Decision::Held);
+    assert_eq!(decide(&names, kazoo, &kazoo_only, 1), LockDecision::Held);
 }
 
 #[test]
@@ -169,7 +172,7 @@ fn junk_is_ignored() {
         let names = children(&[junk, "a__lock__0000000001"]);
         assert_eq!(
             decide(&names, "a__lock__0000000001", EXCLUSIVE_AND_SHARED, 1),
-            Decision::Held,
+            LockDecision::Held,
             "{junk}"
         );
         assert_eq!(ordered(&names, EXCLUSIVE_AND_SHARED), ["a__lock__0000000001"], "{junk}");
@@ -187,17 +190,17 @@ fn readers_share_and_wait_for_the_last_writer_before() {
     ]);
     let reader = |own| decide(&names, own, EXCLUSIVE, 1);
     let writer = |own| decide(&names, own, EXCLUSIVE_AND_SHARED, 1);
-    assert_eq!(reader("a__rlock__0000000001"), Decision::Held);
-    assert_eq!(reader("b__rlock__0000000002"), Decision::Held);
+    assert_eq!(reader("a__rlock__0000000001"), LockDecision::Held);
+    assert_eq!(reader("b__rlock__0000000002"), LockDecision::Held);
     assert_eq!(
         writer("c__lock__0000000003"),
-        Decision::Wait { predecessor: "b__rlock__0000000002" }
+        LockDecision::Wait { predecessor: "b__rlock__0000000002" }
     );
     // Kazoo's plain lock ignores the readers.
-    assert_eq!(decide(&names, "c__lock__0000000003", EXCLUSIVE, 1), Decision::Held);
+    assert_eq!(decide(&names, "c__lock__0000000003", EXCLUSIVE, 1), LockDecision::Held);
     assert_eq!(
         reader("_c_e-__READ__0000000005"),
-        Decision::Wait { predecessor: "_c_d-__WRIT__0000000004" }
+        LockDecision::Wait { predecessor: "_c_d-__WRIT__0000000004" }
     );
 }
 
@@ -215,11 +218,11 @@ fn downgraded_reader_of_curator_stands_behind_its_writer() {
     // The next writer waits for the reader too, the next reader for the writers only.
     assert_eq!(
         decide(&names, "_c_c-__WRIT__0000000006", EXCLUSIVE_AND_SHARED, 1),
-        Decision::Wait { predecessor: "_c_a-__READ__0000000005" }
+        LockDecision::Wait { predecessor: "_c_a-__READ__0000000005" }
     );
     assert_eq!(
         decide(&names, "_c_d-__READ__0000000007", EXCLUSIVE, 1),
-        Decision::Wait { predecessor: "_c_c-__WRIT__0000000006" }
+        LockDecision::Wait { predecessor: "_c_c-__WRIT__0000000006" }
     );
 }
 
@@ -227,12 +230,12 @@ fn downgraded_reader_of_curator_stands_behind_its_writer() {
 fn as_many_hold_as_there_are_leases() {
     let names: Vec<_> = (0..6).map(|n| format!("_c_x-lease-{n:010}")).collect();
     let decided: Vec<_> = names.iter().map(|own| decide(&names, own, LEASES, 3)).collect();
-    assert_eq!(decided[..3], [Decision::Held; 3]);
+    assert_eq!(decided[..3], [LockDecision::Held; 3]);
     for n in 3..6 {
-        assert_eq!(decided[n], Decision::Wait { predecessor: &names[n - 3] });
+        assert_eq!(decided[n], LockDecision::Wait { predecessor: &names[n - 3] });
     }
-    assert_eq!(decide(&names, &names[5], LEASES, 6), Decision::Held);
-    assert_eq!(decide(&names, &names[5], LEASES, usize::MAX), Decision::Held);
+    assert_eq!(decide(&names, &names[5], LEASES, 6), LockDecision::Held);
+    assert_eq!(decide(&names, &names[5], LEASES, usize::MAX), LockDecision::Held);
     assert_eq!(decide(&names, &names[1], LEASES, 0), decide(&names, &names[1], LEASES, 1));
 }
 
@@ -252,12 +255,12 @@ fn exhausted_number_never_claims() {
             let own = format!("{style}{sequence:010}");
             for names in [vec![own.clone()], vec![own.clone(), lock("b", i32::MAX)], Vec::new()] {
                 let decided = decide(&names, &own, EXCLUSIVE, 100);
-                assert_eq!(decided, Decision::Exhausted, "{own}");
+                assert_eq!(decided, LockDecision::Exhausted, "{own}");
             }
         }
     }
     let last = lock("a", i32::MAX - 1);
-    assert_eq!(decide(std::slice::from_ref(&last), &last, EXCLUSIVE, 1), Decision::Held);
+    assert_eq!(decide(std::slice::from_ref(&last), &last, EXCLUSIVE, 1), LockDecision::Held);
 }
 
 // The pattern tells the sign from a dash: `-1234567890` after `__lock__` is negative, after
@@ -358,7 +361,7 @@ proptest! {
     #[test]
     fn never_more_holders_than_leases(names in group(), leases in 1_usize..5) {
         let held = |own: &&String| {
-            decide(&names, own, EXCLUSIVE_AND_SHARED, leases) == Decision::Held
+            decide(&names, own, EXCLUSIVE_AND_SHARED, leases) == LockDecision::Held
         };
         let valid = parse_all(&names, EXCLUSIVE_AND_SHARED).filter(|c| !c.is_exhausted());
         prop_assert_eq!(names.iter().filter(held).count(), leases.min(valid.count()));
@@ -368,7 +371,7 @@ proptest! {
     fn predecessor_is_another_child_that_came_before(names in group(), leases in 1_usize..4) {
         for own in &names {
             let decided = decide(&names, own, EXCLUSIVE_AND_SHARED, leases);
-            if let Decision::Wait { predecessor } = decided {
+            if let LockDecision::Wait { predecessor } = decided {
                 prop_assert!(names.iter().any(|name| name == predecessor));
                 let sequence = |name| {
                     ContenderName::parse(name, EXCLUSIVE_AND_SHARED).unwrap().sequence
@@ -386,7 +389,7 @@ let theirs = sequence(predecessor);
     fn each_waiter_has_a_predecessor_of_its_own(names in group()) {
         let mut watched = BTreeSet::new();
         for own in &names {
-            if let Decision::Wait { predecessor } =
+            if let LockDecision::Wait { predecessor } =
                 decide(&names, own, EXCLUSIVE_AND_SHARED, 1)
             {
                 prop_assert!(watched.insert(predecessor));
@@ -407,7 +410,7 @@ let theirs = sequence(predecessor);
             .collect();
         let holds = |names: &[String]| {
             let held = |own: &&String| {
-                decide(names, own, EXCLUSIVE_AND_SHARED, 1) == Decision::Held
+                decide(names, own, EXCLUSIVE_AND_SHARED, 1) == LockDecision::Held
             };
             names.iter().find(held).cloned()
         };
