@@ -25,7 +25,8 @@ impl Child {
         Self { name: name.to_owned(), data, stat, read_error: None }
     }
 
-    /// Returns a child whose read was refused with `error`, or `None` if it no longer exists.
+    /// Describes a child that this client may not read. `error` is the server's refusal. Returns
+    /// `None` if the child no longer exists.
     pub(super) fn unreadable(name: &str, error: Error, found: Existence) -> Option<Self> {
         let name = name.to_owned();
         let stat = found.stat().unwrap_or_default();
@@ -67,8 +68,8 @@ pub(crate) fn read(
 
 /// Reads the children that `choose` selects from the sorted names, in the order that it returns.
 ///
-/// They are read together, in two round trips. Reads that fail are repeated one by one until the
-/// call ends: one lost reply must not fail the whole list.
+/// The listing and the reads take two round trips in all. Reads that fail are repeated one by one
+/// until the call ends: one lost reply must not fail the whole list.
 pub(crate) fn read_chosen(
     target: &Target,
     call: &Call<'_>,

@@ -1,8 +1,8 @@
 //! The wall clock of this machine.
 //!
-//! No other file reads it. It jumps when it is set, and differs between machines. So only the items
-//! of delay queues depend on it, since their nodes contain such times. Everything else uses
-//! `Instant`.
+//! No other file reads the wall clock, because it jumps when it is set, and differs between
+//! machines. Only delay queues depend on it, since their nodes contain wall-clock times. Everything
+//! else uses `Instant`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,7 +18,7 @@ pub(crate) fn after(delay: Duration) -> SystemTime {
 }
 
 /// Returns the milliseconds since 1970, rounded up so that a delayed item is never due too early.
-/// Returns `None` unless the result is positive and fits.
+/// Returns `None` unless the result is positive and fits into an `i64`.
 pub(crate) fn to_epoch_ms(time: SystemTime) -> Option<i64> {
     let since = time.duration_since(UNIX_EPOCH).ok()?;
     let ms = since.as_nanos().div_ceil(1_000_000);

@@ -1,17 +1,17 @@
-//! What `is_fresh` means in all recipes: the client is connected, and every change that was
-//! announced so far has been read.
+//! What `is_fresh` means in all recipes: the client is connected, and has read every change that a
+//! watch event has reported so far.
 
 use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::io::handoff::watch_events::WatchEvents;
 
-/// Whether `client` is connected, and has not reconnected since the connection that `last_read`
-/// returns. After a reconnect, a recipe has to compare its state, because the servers may have been
-/// restored from a backup. `last_read` returns `None` if the state is known to be out of date.
+/// Whether `client` is connected, and has not reconnected since the recipe last read its state.
+/// `last_read` returns the connection number of that read, or `None` if the state is known to be
+/// out of date. A reconnect matters because the servers may have been restored from a backup.
 pub(crate) fn is_current(client: &Client, last_read: impl FnOnce() -> Option<u64>) -> bool {
-    // The state comes first. A connection is counted before it is reported, and a forked child must
-    // not take the locks of `last_read`.
+    // Check the client's state first, for two reasons. The connection number grows before the state
+    // becomes connected. And a forked child must not take the locks in `last_read`.
     client.state().is_connected()
         && last_read().is_some_and(|connection| connection >= client.shared().connection())
 }
@@ -31,10 +31,10 @@ pub(crate) struct Freshness(Mutex<LastReads>);
 
 #[derive(Debug, Default)]
 struct LastReads {
-    /// The read of the state that the caller has. `None` if the caller has no state, or a stale
+    /// The read that produced the caller's state. `None` if the caller has no state, or a stale
     /// state.
     published_read: Option<StateRead>,
-    /// The read of the state that is being passed to the caller.
+    /// The read whose result is about to be passed to the caller.
     prepared_read: Option<StateRead>,
 }
 
@@ -47,12 +47,13 @@ impl Freshness {
         })
     }
 
-    /// Like [`is_fresh`](Self::is_fresh), but also true while an announced change is being read.
+    /// Like [`is_fresh`](Self::is_fresh), but also true after a watch event whose change has not
+    /// reached the caller yet.
     pub(crate) fn is_fresh_or_updating(&self, client: &Client) -> bool {
         is_current(client, || Some(self.0.lock().published_read.as_ref()?.connection))
     }
 
-    /// Notes the read of a state that the caller does not have yet.
+    /// Records a read whose result the caller does not have yet.
     pub(crate) fn prepare(&self, read: Option<StateRead>) {
         self.0.lock().prepared_read = read;
     }

@@ -48,12 +48,13 @@ pub(crate) struct HeldNode {
 /// The signal that asks the holder to stop.
 struct StopSignal {
     signal: Arc<dyn Signal + Send + Sync>,
-    /// The loss that the guard reports once the signal is set. With `None`, the node stays held.
+    /// The loss that the guard reports once the signal is set. `None` if the signal only asks the
+    /// holder to stop, and the node stays held.
     loss: Option<Loss>,
 }
 
-/// Checks in the background whether the node exists. The IO thread uses it, so it does not keep the
-/// client alive.
+/// Checks in the background whether the node exists. It must not keep the client alive, because the
+/// IO thread uses it.
 #[derive(Debug)]
 struct NodeProbe {
     background: Background,
@@ -66,9 +67,9 @@ struct NodeProbe {
 /// When the watch is set again.
 #[derive(Clone, Copy, Debug)]
 enum WatchRenewal {
-    /// At once, because it was never set.
+    /// The watch was never set, so it is due at once.
     Due,
-    /// The request that sets it has no reply yet.
+    /// The request that sets the watch has no reply yet.
     InFlight,
     Scheduled(Reread),
 }
@@ -106,7 +107,7 @@ impl HeldNode {
         &self.probe.deletion
     }
 
-    /// Returns why the node is no longer held.
+    /// Returns why the node is no longer held, or `None` while it is held.
     pub(crate) fn poll_loss(&self) -> Option<Loss> {
         if let Some(loss) = self.session.loss() {
             return Some(loss);
@@ -129,7 +130,7 @@ impl HeldNode {
         stop.signal.is_set()
     }
 
-    /// Returns the time until which the session is certainly valid, unless the node is lost.
+    /// Returns the time until which the session is certainly valid, or `None` if the node is lost.
     pub(crate) fn poll_deadline(&self) -> Option<Instant> {
         let deadline = self.session.deadline()?;
         self.refresh_watch();
@@ -140,12 +141,14 @@ impl HeldNode {
         }
     }
 
-    /// Lets `signal` ask the holder to stop. The node stays held. Only the first signal counts.
+    /// Sets the signal that asks the holder to stop. The node stays held when the signal fires. If
+    /// the guard already has a stop signal, this does nothing.
     pub(crate) fn set_stop_signal(&self, signal: Arc<dyn Signal + Send + Sync>) {
         self.stop_signal.get_or_init(|| StopSignal { signal, loss: None });
     }
 
-    /// Like [`set_stop_signal`](Self::set_stop_signal), but the guard also reports `loss` from then on.
+    /// Like [`set_stop_signal`](Self::set_stop_signal), but once `signal` fires, the guard also
+    /// reports `loss`.
     pub(crate) fn set_loss_signal(&self, signal: Arc<dyn Signal + Send + Sync>, loss: Loss) {
         self.stop_signal.get_or_init(|| StopSignal { signal, loss: Some(loss) });
     }
@@ -153,7 +156,7 @@ impl HeldNode {
     /// Waits up to `timeout` until the holder [should stop](Self::poll_stop).
     pub(crate) fn wait_stop(&self, timeout: Duration) -> bool {
         let until = Deadline::after(timeout);
-        // A reconnect wakes this list, and may make a refresh of the signal due.
+        // A reconnect wakes the client's waiters. The stop signal may then need a refresh.
         let lists = [&self.session.shared().waiters];
         let should_stop = || if self.poll_stop() { Some(()) } else { None };
         loop {
@@ -175,9 +178,9 @@ impl HeldNode {
         Self::wait(&[self], &[], Deadline::after(timeout), || self.poll_loss())
     }
 
-    /// Watches the `nodes`, and waits until `poll` returns something. `poll` has to poll the loss
-    /// of each node. It is called again when a node may be lost, and when one of the `lists` is
-    /// woken.
+    /// Watches the `nodes`, and waits until `poll` returns `Some`. `poll` must call
+    /// [`poll_loss`](Self::poll_loss) on each node. `poll` runs again whenever a node may be lost,
+    /// or one of the waiter `lists` is woken.
     pub(crate) fn wait<T>(
         nodes: &[&Self],
         lists: &[&Waiters],
@@ -228,7 +231,7 @@ impl HeldNode {
         while let Some(event) = watch.events.try_recv() {
             match event.kind {
                 EventKind::Deleted => self.deletion().report(),
-                // After a reconnect, another node with the same name causes such an event.
+                // After a reconnect, any other event may come from a new node with the same name.
                 _ => self.probe.check_exists(),
             }
         }
@@ -269,7 +272,8 @@ impl NodeProbe {
         });
     }
 
-    /// Returns whether the caller has to set the watch now.
+    /// If the watch is due to be set, marks its request as in flight and returns true. The caller
+    /// must then send that request.
     fn begin_renewal_if_due(&self) -> bool {
         let mut renewal = self.watch_renewal.lock();
         let is_due = match &*renewal {
@@ -289,7 +293,8 @@ impl NodeProbe {
     fn next_renewal(&self) -> Deadline {
         match *self.watch_renewal.lock() {
             WatchRenewal::Scheduled(reread) => reread.deadline(),
-            // The request may fail, and its reply wakes nobody.
+            // The request that sets the watch may fail, and its reply wakes no thread. So poll
+            // again after a while.
             WatchRenewal::Due | WatchRenewal::InFlight => {
                 self.background.scope().schedule_reread(WatchCoverage::NoEvents).deadline()
             }

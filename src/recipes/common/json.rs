@@ -1,9 +1,9 @@
-//! A small JSON reader and writer for the records of Kazoo and Curator: one object, of which only
-//! the strings are used.
+//! A small JSON reader and writer for the records of Kazoo and Curator. A record is one object. Its
+//! strings are decoded, and all other values are kept as source text.
 
 use std::fmt::Write as _;
 
-/// The value of a member.
+/// The value of one member of a JSON object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'t> {
     Text(String),

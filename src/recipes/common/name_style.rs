@@ -5,8 +5,8 @@ use crate::client::protected::{curator_name, unique_bits};
 /// How a recipe names its nodes: as Kazoo or as Curator does.
 ///
 /// Choose the style of the other clients that use the path. In either style, this crate's locks and
-/// elections recognise the nodes of Kazoo, Curator and Go. The other clients do not: Curator
-/// recognises only its own names, and Kazoo recognises Curator's names only with
+/// elections recognise the nodes of Kazoo, Curator and Go. The other libraries recognise fewer
+/// names: Curator recognises only its own names, and Kazoo recognises Curator's names only with
 /// `extra_lock_patterns=["-lock-"]`.
 ///
 /// | recipe | Kazoo | Curator | what else changes |

@@ -26,15 +26,16 @@ use crate::recipes::common::target::Target;
 pub(crate) struct NamedNode {
     pub(crate) session: Session,
     pub(crate) path: Arc<str>,
-    /// The transaction that created it; 0 while that is not known.
+    /// The zxid of the node's creation, or 0 while that is not known.
     pub(crate) czxid: i64,
     data: Arc<[u8]>,
     deletes_on_drop: bool,
 }
 
 impl NamedNode {
-    /// Begins to create the node in one transaction with `extra_ops`, whose operations get the
-    /// indexes from 2 on. Does not wait, so that several nodes can be created at a time.
+    /// Sends a transaction that creates the node and then runs `extra_ops`. The first extra
+    /// operation has the index 2. Does not wait for the reply, so that several nodes can be created
+    /// at a time.
     ///
     /// The data is written twice, which makes the node's version [`INITIAL_VERSION`]. A check of
     /// that version fails for a node that another client created under the same name.
@@ -75,8 +76,8 @@ impl NamedNode {
         }
     }
 
-    /// Fails unless our session owns the node. The owner differs if the session began on a
-    /// read-only server, and got its id later.
+    /// Fails unless our session owns the node. The owner can differ from `session.id()` if the
+    /// session began on a read-only server, and got its id only later.
     fn confirm_owner(mut self, stat: &Stat, call: &Call<'_>) -> Result<Self> {
         if stat.ephemeral_owner != self.session.id() {
             return Err(Error::SessionExpired { sent: true, at: call.at() });
@@ -88,7 +89,7 @@ impl NamedNode {
         Ok(self)
     }
 
-    /// Keeps the drop from deleting the node.
+    /// Makes the drop of this handle skip the delete of the node.
     pub(crate) fn skip_delete_on_drop(&mut self) {
         self.deletes_on_drop = false;
     }
@@ -101,8 +102,8 @@ enum SearchResult {
     Missing(NamedNode),
 }
 
-/// The version of a node that [`NamedNode::begin`] creates. Other clients create theirs with
-/// version 0 and never write to them.
+/// The version of a node that [`NamedNode::begin`] creates. Other libraries' nodes keep the version
+/// 0, because they are never written after the create.
 pub(crate) const INITIAL_VERSION: i32 = 1;
 
 /// A node that is being created. Dropping this deletes it in the background.
@@ -180,16 +181,17 @@ impl Drop for NamedNode {
     }
 }
 
-/// Returns a function that reads the session's id later, once the node was found. A session that
-/// began on a read-only server has the id 0 until then, which would match every persistent node.
+/// Returns a function that reads the session's id, to be called once the node was found. Reading
+/// the id now would be too early: a session that began on a read-only server still has the id 0,
+/// which matches the owner of every persistent node.
 fn lazy_session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
     // The scope does not keep the client alive.
     let scope = client.scope().clone();
     move || scope.shared.session_id()
 }
 
-/// Deletes a node that was created, or may have been, and waits for the server to confirm it. Fails
-/// with `NotHeld` if the node is missing, or is not ours.
+/// Deletes our node at `path`, and waits for the server to confirm it. The node's create need not
+/// have been confirmed. Fails with `NotHeld` if the node is missing, or is not ours.
 pub(crate) fn remove(
     session: &Session,
     path: &str,
@@ -198,7 +200,7 @@ pub(crate) fn remove(
 ) -> Result<()> {
     let not_held = || call.error(RecipeError::NotHeld);
     let mut has_sent_delete = false;
-    // The czxid of the node that the last delete aimed at, unless that node was hidden.
+    // The czxid of the node that the last delete was sent for; `None` if that node was hidden.
     let mut own_czxid = None;
     // Another client may take the name as soon as the node is gone. So after a lost reply, read the
     // node again instead of repeating the delete.

@@ -1,8 +1,8 @@
 //! An ephemeral node with a unique name: created once, found again if the reply is lost, and never
 //! left behind. If it stands for a lock, its czxid is the fence.
 //!
-//! [`UniqueCreate`] finds the node after a lost reply. Its owner must be this session: a node of an
-//! earlier session is about to be deleted.
+//! [`UniqueCreate`] finds the node after a lost reply. The node's owner must be this session: a
+//! node of an earlier session is about to be deleted.
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -67,8 +67,9 @@ impl NodeOptions<'_> {
             .acl(self.acl.iter().cloned())
     }
 
-    /// Sends a delete right behind an abandoned create, if the whole name is known. The usual
-    /// clean-up first searches for the node, and a double barrier would count the node meanwhile.
+    /// Sends a delete right behind an abandoned create. That is possible only if the node is not
+    /// sequential, so that its whole name is known. The usual clean-up is slower, because it first
+    /// searches for the node. A double barrier would count the node meanwhile.
     fn delete_abandoned(&self, session: &Session) {
         if self.mode == CreateMode::Ephemeral {
             Background::of(session).delete(path::join(self.parent, &self.unique_name));
@@ -77,7 +78,8 @@ impl NodeOptions<'_> {
 }
 
 impl ProtectedNode {
-    /// Creates the node, and also returns the children of its parent if they are known.
+    /// Creates the node. Also returns the children of its parent, or `None` if the caller has to
+    /// list them itself.
     ///
     /// Takes one round trip if the parent exists. The list of children is requested right behind
     /// the create, so it includes the new node. Fails only if the call or the session ends, or the
@@ -154,8 +156,9 @@ impl ProtectedNode {
         Ok(created)
     }
 
-    /// Creates the node while `lock`, a node of the same session, exists: in one transaction, so
-    /// that a process that lost its lock creates nothing. `None` if `lock` is gone.
+    /// Creates the node only if `lock`, a node of the same session, still exists. The check and the
+    /// create are one transaction, so a process that has lost its lock creates nothing. Returns
+    /// `None` if `lock` is gone.
     pub(crate) fn create_if_lock_held(
         lock: &Self,
         options: &NodeOptions<'_>,
@@ -167,8 +170,8 @@ impl ProtectedNode {
             let both =
                 Transaction::new().check(lock.path.as_str(), Version::Any).op(options.create_op());
             let created = match call.auxiliary().write(session, both, Repeat::IfNotApplied) {
-                // Both nodes have the same owner: the transaction has checked that the lock's node
-                // exists.
+                // The owner needs no check. The lock's node still exists, so the new node belongs
+                // to the same session.
                 Ok(results) => results.iter().find_map(OpResult::created).map(|created| Self {
                     session: session.clone(),
                     path: created.path.clone(),
@@ -187,8 +190,8 @@ impl ProtectedNode {
         Ok(created)
     }
 
-    /// Handles the `error` of a create. Returns the node if it was created all the same, and `None`
-    /// if the create is to be repeated.
+    /// Handles the `error` of a create. Returns the node if it was created despite the error, and
+    /// `None` if the create is to be repeated.
     fn recover_from_failed_create(
         error: Error,
         session: &Session,
@@ -231,8 +234,8 @@ impl ProtectedNode {
         }
     }
 
-    /// Returns the node at `path`, and fails unless `session` owns it. The owner differs if the
-    /// session began on a read-only server, and got its id later.
+    /// Returns the node at `path`, and fails unless `session` owns it. The owner can differ from
+    /// `session.id()` if the session began on a read-only server, and got its id only later.
     fn from_owned_stat(
         session: &Session,
         path: String,
@@ -250,7 +253,8 @@ impl ProtectedNode {
     }
 
     /// Deletes the node and waits for the server to confirm it. If the call ends first, the
-    /// deletion goes on in the background. `NotHeld` if somebody else deleted the node before.
+    /// deletion goes on in the background. Fails with `NotHeld` if somebody else has already
+    /// deleted the node.
     pub(crate) fn delete(&self, call: &Call<'_>) -> Result<()> {
         let delete = op::Delete::new(&*self.path);
         match call.auxiliary().write(&self.session, delete, Repeat::Idempotent) {
@@ -265,8 +269,8 @@ impl ProtectedNode {
         }
     }
 
-    /// [Deletes](Self::delete) the node as the call `op`, which ends at `deadline` or when the
-    /// session is silent. `hand_over` may delete it first, and returns whether it has.
+    /// [Deletes](Self::delete) the node in a new call named `op`. The call ends at `deadline`, or
+    /// when the session is silent. `hand_over` runs first, and may delete the node itself.
     pub(crate) fn release(
         &self,
         deadline: Deadline,
@@ -315,7 +319,8 @@ pub(crate) fn watch_other_node(
     watched.or_else(|error| if error.is_no_node() { Ok(None) } else { Err(error) })
 }
 
-/// Waits until a node of another client may be gone.
+/// Waits for a watch event on another client's node, or returns at once if that node is gone. After
+/// an event the node may still exist.
 pub(crate) fn wait_for_other_node(
     client: &Client,
     parent: &str,

@@ -1,4 +1,5 @@
-//! Replaces a node whose sequence numbers are used up with a copy, below which they start at 0.
+//! Replaces a node whose sequence numbers are used up with a copy. The copy numbers its children
+//! from 0 again.
 //!
 //! The copy has the data and the ACL of the original: a recipe changes no ACL that it did not set.
 
@@ -16,9 +17,9 @@ pub(crate) struct NodeCopy {
 }
 
 impl NodeCopy {
-    /// Takes the replies to `getData` and `getACL`. Returns `None` if the ACL is incomplete:
-    /// without the permission ADMIN, the hash of each password reads `x`. A copy would lock
-    /// everybody out.
+    /// Builds the copy from the replies to `getData` and `getACL`. Returns `None` if the ACL is
+    /// incomplete. Without the permission ADMIN, the server replaces each password hash with `x`,
+    /// and a copy of such an ACL would lock everybody out.
     pub(crate) fn new(path: String, (data, stat): (Vec<u8>, Stat), acl: Vec<Acl>) -> Option<Self> {
         let is_hidden = |entry: &Acl| entry.scheme == "digest" && entry.id.ends_with(":x");
         if acl.iter().any(is_hidden) {

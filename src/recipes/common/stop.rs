@@ -10,13 +10,12 @@ use crate::error::{Applied, Error, RecipeError, Result};
 use crate::io::handoff::waiters::Waiters;
 use crate::io::session_lease::{Loss, SessionLease};
 
-/// Runs the `work` of a release, which ends with [`Error::Timeout`] as soon as the session of
-/// `client` is silent. The caller continues in the background, as after any timeout.
+/// Runs the `work` of a release. Ends it with [`Error::Timeout`] as soon as the session of `client`
+/// is silent. The caller then continues the release in the background, as after any timeout.
 ///
-/// Otherwise each release in a process that stops during an outage would wait for a whole call
-/// timeout. `work` must not set an interrupt of its own. If the session or the client ends
-/// meanwhile, the call's error still reports a write with a lost reply, although that write is
-/// auxiliary.
+/// Without this limit, a process that stops during an outage would wait a whole call timeout for
+/// each release. `work` must not set an interrupt of its own. If the session or the client ends
+/// after a write has lost its reply, the call's error reports that write, although it is auxiliary.
 pub(crate) fn unless_silent<T>(
     client: &Client,
     call: &Call<'_>,
@@ -26,8 +25,8 @@ pub(crate) fn unless_silent<T>(
     if client.shared().is_forked() {
         return work(call);
     }
-    // Use the client's current lease. A guard's lease may be lost although the session has
-    // survived, and a server replies again.
+    // Use the client's current session lease, not the guard's. The guard's lease stays lost after a
+    // silence, even if the session has survived and a server replies again.
     let silence = SilenceSignal { client, lease: client.shared().lease() };
     let result = work(&call.interrupted_by(&silence));
     if result.as_ref().is_err_and(|error| error.is_lost() || error.is_terminal()) {

@@ -14,7 +14,8 @@ use crate::io::registry::Registered;
 use crate::path;
 use crate::proto::acl::Acl;
 
-/// A client, a path, and the calls under way there, which can be cancelled together.
+/// The client and the path that a recipe works on. The calls that run through a target can be
+/// cancelled together.
 #[derive(Clone)]
 pub(crate) struct Target {
     pub(crate) client: Client,
@@ -24,7 +25,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Sends nothing. Fails if `path` is not a legal path, or is "/".
+    /// Creates a target, without a request. Fails if `path` is not a legal path, or is "/".
     pub(crate) fn new(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
         check_path(path, recipe)?;
         Ok(Self {
@@ -60,8 +61,8 @@ impl Target {
         Self { client: self.client.non_owning(), ..self.clone() }
     }
 
-    /// Returns the value of this type that the client's handles for this node share. Handles that
-    /// are bound to a session share a separate value.
+    /// Returns the `T` that all of the client's handles for this path share. Handles that are bound
+    /// to a session share a separate `T` for that session.
     pub(crate) fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<Registered<T>> {
         let scope = self.client.scope();
         let name = format!("{:?}{}{}", scope.pinned_epoch, scope.chroot.prefix(), self.path);
@@ -73,8 +74,8 @@ impl Target {
         path::join(&self.path, name)
     }
 
-    /// Returns how many operations on children with names of this length fit into one transaction.
-    /// Half of the request remains free for data.
+    /// Returns how many operations fit into one transaction, if each is on a child whose name has
+    /// `name_len` bytes. Half of the request remains free for data.
     pub(crate) fn max_batch_len(&self, name_len: usize) -> usize {
         let scope = self.client.scope();
         let path = scope.chroot.prefix().len() + self.path.len() + name_len;
@@ -86,8 +87,8 @@ impl Target {
         self.client.call_deadline()
     }
 
-    /// Whether the handle continues in the next session. A handle that is bound to a session does
-    /// not.
+    /// Whether the handle continues in the next session after an expiry. False for a handle that is
+    /// bound to one session.
     pub(crate) fn may_renew_session(&self) -> bool {
         self.client.scope().pinned_epoch.is_none()
     }
@@ -117,12 +118,13 @@ impl Target {
         self.run(self.deadline(), op, |call| call.try_to(work))
     }
 
-    /// Creates the node at `path` and its ancestors where they are missing, all as empty parents.
+    /// Creates the node at `path` and its ancestors if they are missing. They get no data, and the
+    /// mode that the client uses for parents.
     pub(crate) fn ensure(&self, call: &Call<'_>, path: &str) -> Result<()> {
         EnsurePath::parents(&self.acl).create(&call.auxiliary(), &self.client, path)
     }
 
-    /// Creates what is missing above `path`, the chroot included.
+    /// Creates the missing ancestors of `path`, including the chroot.
     pub(crate) fn ensure_above(&self, call: &Call<'_>, path: &str) -> Result<()> {
         self.ensure(call, path::parent(path).unwrap_or("/"))
     }

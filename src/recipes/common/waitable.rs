@@ -21,7 +21,8 @@ impl<T> Waitable<T> {
         Self { value: Mutex::new(value), waiters: Waiters::default() }
     }
 
-    /// Locks the value for reading. Only [`change`](Self::change) wakes the threads that wait.
+    /// Locks the value. A write through this guard wakes no waiting thread;
+    /// [`change`](Self::change) does.
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.value.lock()
     }
@@ -43,8 +44,8 @@ impl<T> Waitable<T> {
         call.wait_until(&[&self.waiters], || find(&mut self.lock()))
     }
 
-    /// Waits up to `timeout` until `find` returns something. In a forked child of the process that
-    /// has created `client`, returns `None` at once.
+    /// Waits up to `timeout` until `find` returns something. Returns `None` at once if this process
+    /// is a forked child that has inherited `client`.
     pub(crate) fn wait_timeout<U>(
         &self,
         client: &Client,

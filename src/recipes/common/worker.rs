@@ -41,13 +41,13 @@ pub(crate) struct WorkerContext {
 #[derive(Default)]
 struct WorkerState {
     is_closed: bool,
-    /// Why the last round failed, until the next one begins.
+    /// Why the last round failed. Cleared when the next round begins.
     failure: Option<Error>,
     /// The last backoff after a failure.
     backoff: Duration,
-    /// Between the close and its end, the thread counts as a clean-up.
+    /// Counts the thread as a running clean-up of the client, from the close until the thread ends.
     clean_up: Option<CleanUp>,
-    /// How the thread ended.
+    /// The thread's result; `None` while it runs.
     exit_result: Option<Result<()>>,
 }
 
@@ -75,7 +75,8 @@ impl Worker {
         Ok(Self { context, thread: thread.thread().id(), name, scope: client.scope().clone() })
     }
 
-    /// Returns why the last round failed, until the next one begins; or why the thread ended.
+    /// Returns the error that has ended the thread. While the thread backs off after a failed
+    /// round, returns the error of that round.
     pub(crate) fn failure(&self) -> Option<Error> {
         if let Err(forked) = self.scope.check_fork(self.name, "") {
             return Some(forked);
@@ -85,7 +86,7 @@ impl Worker {
         ended.or_else(|| state.failure.clone())
     }
 
-    /// Returns the list that is woken when the [failure](Self::failure) changes.
+    /// Returns the waiters that are woken when the [failure](Self::failure) changes.
     pub(crate) fn waiters(&self) -> &Waiters {
         &self.context.state.waiters
     }
@@ -109,9 +110,9 @@ impl Worker {
         self.context.cancel.cancel();
     }
 
-    /// Waits until the thread has ended, and returns its result. `awaited` names the caller's code
-    /// in the error, if that code is still running at the deadline. Does not wait if called on that
-    /// thread.
+    /// Waits until the worker thread has ended, and returns its result. If the user's callback is
+    /// still running at the deadline, the error names it as `awaited`. Returns at once if the
+    /// worker thread itself calls this.
     pub(crate) fn wait_end(
         &self,
         deadline: Deadline,
@@ -155,7 +156,7 @@ impl WorkerContext {
         result
     }
 
-    /// Runs `work` as a call without a deadline. A close ends it as a cancel does.
+    /// Runs `work` as a call without a deadline. Closing the worker cancels the call.
     pub(crate) fn run_until_closed<T>(
         &self,
         client: &Client,
@@ -170,8 +171,7 @@ impl WorkerContext {
     }
 
     /// Records how a round ended, and backs off after a failure. Fails if no further round can
-    /// succeed: the client is closed, or the session is gone and there is no next one (`may_renew`
-    /// is false).
+    /// succeed: the client is closed, or the session has expired and `may_renew` is false.
     pub(crate) fn finish_round(&self, round: Result<()>, may_renew: bool) -> Result<()> {
         let error = match round {
             Ok(()) => {
