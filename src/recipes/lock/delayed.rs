@@ -131,8 +131,8 @@ impl DelayedLock {
         self.queue.path()
     }
 
-    /// Acquires the lock, after the delay if there is one. Waits up to the client's call timeout,
-    /// 30 s by default.
+    /// Acquires the lock, after the delay if the last holder has failed. Waits up to the client's
+    /// call timeout, 30 s by default.
     ///
     /// # Errors
     /// See [`Lock::acquire`].
@@ -140,7 +140,7 @@ impl DelayedLock {
         self.acquire_until(self.queue.target.deadline(), "acquire")
     }
 
-    /// Acquires the lock, after the delay if there is one. Waits up to `timeout`.
+    /// Acquires the lock, after the delay if the last holder has failed. Waits up to `timeout`.
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire).
@@ -180,8 +180,8 @@ impl DelayedLock {
         })
     }
 
-    /// Writes the marker of `guard`, after the delay if a failed holder has left a marker. Returns
-    /// false if the lock was lost meanwhile.
+    /// Writes the marker of `guard`. If a failed holder has left a marker, waits for that holder's
+    /// delay first. Returns false if the lock was lost meanwhile.
     fn claim_marker(&self, guard: &DelayedGuard, call: &Call<'_>) -> Result<bool> {
         let acquired_at = Instant::now();
         loop {
@@ -259,9 +259,9 @@ impl DelayedLock {
         }
     }
 
-    /// Returns when the delay of the marker `mzxid` began: at `acquired_at`, unless this handle has
-    /// seen the marker before. Otherwise a caller that only tries, or gives up early, would never
-    /// reach the end of the delay.
+    /// Returns the time at which the delay began for the marker with this `mzxid`. For a new marker
+    /// that is `acquired_at`. The handle remembers the time; otherwise a `try_acquire`, or a call
+    /// with a short timeout, would never reach the end of the delay.
     fn delay_start(&self, mzxid: i64, acquired_at: Instant) -> Instant {
         let mut last_seen_marker = self.last_seen_marker.lock();
         match *last_seen_marker {
@@ -332,8 +332,8 @@ impl DelayedGuard {
         let release = release_transaction(&self.marker_path, node);
         let released = match call.auxiliary().write(session, release, Repeat::Idempotent) {
             Ok(_) => Ok(()),
-            // An attempt that lost its reply has deleted both nodes, and any marker belongs to the
-            // next holder. Or somebody has deleted the marker by hand.
+            // Either an earlier attempt has deleted both nodes and lost its reply, or somebody has
+            // deleted the marker by hand. A marker that exists now belongs to the next holder.
             Err(error) if error.is_no_node() && error.applied() == Applied::Unknown => {
                 self.hold.delete_node(call).map_err(Error::mark_maybe_applied)
             }
@@ -388,13 +388,14 @@ fn release_in_background(background: &Background, node: String, marker: Arc<str>
         Err(ref error) if error.code() == Some(Code::NoAuth) => {
             background.continue_after(result, |again| release_in_background(again, node, marker));
         }
-        // The marker or the node is gone already. The node must go in any case.
+        // The marker or the holder's node is already gone. Delete the holder's node in any case.
         Err(_) => background.delete(node),
     });
 }
 
-/// Deletes the holder's node in the background, and the marker too if it has `own_data`. The write
-/// of the marker may still be in flight, but the read follows a `sync`, and so sees its result.
+/// Deletes the holder's node in the background. Also deletes the marker if its data is `own_data`.
+/// The write of the marker may still be in flight, but the read follows a `sync`, and so sees the
+/// result of that write.
 ///
 /// A marker that this client may not read stays, because it may belong to a failed holder. Waiting
 /// for the permission could block the lock for ever.
@@ -420,8 +421,8 @@ fn parse_delay(marker: &[u8]) -> Option<Duration> {
     Some(Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX)))
 }
 
-/// The name of the marker. Curator treats every child as a contender, so this name sorts behind all
-/// real contenders.
+/// The name of the marker. Curator treats every child as a contender, so the name is chosen to sort
+/// after all real contenders.
 const MARKER_NODE: &str = "lock-delay";
 
 impl fmt::Debug for DelayedLock {

@@ -45,9 +45,9 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   its calls finds the node gone.
 pub struct Hold {
     own_node: ProtectedNode,
-    /// Tracks the loss of the node. Its czxid is also the fence, except for a downgraded writer.
+    /// Detects the loss of the node. The node's czxid equals the fence, except after a downgrade.
     held_node: Box<HeldNode>,
-    /// Whether the drop leaves the node alone.
+    /// Whether dropping the hold skips the delete of the node.
     skips_delete_on_drop: bool,
     /// The registration through which contenders of this client hand the lock over.
     pub(super) sibling: Option<Box<SiblingHandle>>,
@@ -66,26 +66,27 @@ impl Hold {
         }
     }
 
-    /// Reports to the monitors that the wait has ended with this hold.
+    /// Reports to the monitors that the `wait` has ended and the lock is acquired.
     pub(super) fn report_acquired(&mut self, wait: &mut WaitReport) {
         self.report = wait.acquired(self.session(), self.fence(), self.held_node.deletion());
     }
 
-    /// Sets the czxid of a node that has replaced an earlier node. The fence stays the czxid of the
-    /// earlier node.
+    /// Sets the czxid of the reader's node after a downgrade. The fence remains the czxid of the
+    /// writer's node.
     pub(crate) fn with_czxid(mut self, czxid: i64) -> Self {
         *self.held_node = HeldNode::new(self.session(), self.path(), czxid);
         self
     }
 
-    /// Forgets earlier silences of the session. The session has survived them, and the lock was not
-    /// held at the time.
+    /// Keeps an earlier [silence](Loss::Silence) from counting as a loss of the lock. The session
+    /// has survived that silence, and the lock was not held at the time.
     pub(crate) fn ignore_past_silence(&mut self) {
         self.own_node.session = self.own_node.session.with_current_lease();
         self.held_node.session = self.own_node.session.clone();
     }
 
-    /// Deletes the node, unless it is gone. After an error, the delete continues in the background.
+    /// Deletes the node. A node that is already gone is no error. After an error, the delete
+    /// continues in the background.
     pub(crate) fn delete_node(&mut self, call: &Call<'_>) -> Result<()> {
         self.skip_delete_on_drop();
         match self.own_node.delete(call) {
@@ -116,8 +117,8 @@ impl Hold {
     /// Returns the time until which the lock's session certainly lasts, even if no server replies
     /// any more: three quarters of the session timeout after the last write or
     /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So the
-    /// deadline also holds if the client's server is cut off from the leading server. It does not
-    /// cover a deleted node. Returns `None` if the lock is lost.
+    /// deadline is valid even if the client's server is cut off from the leading server. It does
+    /// not cover a deleted node. Returns `None` if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
         self.held_node.poll_deadline()
     }
@@ -145,7 +146,7 @@ impl Hold {
     /// | a lock whose holder has called [`revocation`](LockGuard::revocation) | another client's [`revoke`](crate::recipes::Lock::revoke) | true |
     /// | an item of a [`Partition`](crate::recipes::membership::Partition) | a change of the members, which sets the state [`Release`](crate::recipes::membership::PartitionState::Release) | true |
     ///
-    /// The request releases nothing, so the holder can finish its step, and its
+    /// A request to stop releases nothing. So the holder can finish its step, and its
     /// [transactions](Self::transaction) still succeed.
     pub fn should_stop(&self) -> bool {
         self.held_node.poll_stop()
@@ -208,7 +209,7 @@ impl Hold {
         self.skip_delete_on_drop();
     }
 
-    /// Keeps the drop from releasing anything.
+    /// Makes the drop of this hold skip the delete of the node, and the hand-over.
     pub(crate) fn skip_delete_on_drop(&mut self) {
         self.skips_delete_on_drop = true;
         self.sibling = None;

@@ -14,7 +14,7 @@
 //!    breaks the connection. That is why siblings must be on the same connection.
 //!
 //! In every other case the successor stops waiting and lists the contenders: if its predecessor
-//! gives up, if the transaction fails, or if the client reconnects.
+//! stops waiting, if the transaction fails, or if the client reconnects.
 //!
 //! An operator may delete the holder's node, and only a watch reports that. So the successor sets a
 //! watch once the lock has been held for [`WATCH_DELAY`].
@@ -72,7 +72,7 @@ pub(crate) enum SiblingWait {
 #[derive(Default)]
 struct LocalContenders {
     by_number: Mutex<BTreeMap<i32, Arc<Sibling>>>,
-    /// The number of [`PendingSibling`]s. Only the change to 0 wakes the waiters.
+    /// The number of [`PendingSibling`]s. The waiters are woken only when it drops to 0.
     pending_count: Waitable<usize>,
 }
 
@@ -109,13 +109,13 @@ enum SiblingStage {
     /// The transaction that hands the lock over is in flight.
     Releasing,
     HandedOver,
-    /// The contender has released the lock or given up, without a hand-over.
+    /// The contender has released the lock or stopped waiting, without a hand-over.
     Left,
 }
 
 impl PendingSibling {
-    /// Announces a new contender. Returns `None` for a reader, because readers share the lock and
-    /// have nothing to hand over.
+    /// Counts a new contender as pending. Returns `None` for a reader, because readers share the
+    /// lock and have nothing to hand over.
     pub(crate) fn new(target: &Target, role: ContenderRole) -> Option<Self> {
         if role == ContenderRole::Reader {
             return None;
@@ -148,8 +148,11 @@ impl PendingSibling {
             state: Waitable::new(SiblingState { stage: SiblingStage::Waiting, successor: None }),
         });
         siblings.contenders.by_number.lock().insert(number, own_entry.clone());
+        // This drop lowers the pending count. It must follow the insert, because `find_previous`
+        // takes a count of 0 to mean that all siblings are in `by_number`.
         drop(self);
-        // The sibling with the next number may be waiting for this registration.
+        // The sibling with the next number may be waiting for this registration. The drop has woken
+        // it only if no other sibling is pending.
         if let Some(next) = siblings.with_number(number + 1) {
             next.state.waiters.wake_all();
         }
@@ -199,8 +202,9 @@ impl SiblingHandle {
         }
     }
 
-    /// Returns the sibling with the previous number. That sibling's thread may not have seen the
-    /// reply to its create yet, so this waits briefly while any sibling is pending.
+    /// Returns the sibling with the previous number, if there is one. That sibling's thread may not
+    /// have seen the reply to its create yet. So while any sibling is pending, this waits up to
+    /// [`WATCH_DELAY`].
     fn find_previous(&self, call: &Call<'_>) -> Result<Option<Arc<Sibling>>> {
         let pending = &self.siblings.contenders.pending_count;
         let mut previous = None;
@@ -245,6 +249,9 @@ impl SiblingHandle {
                 SiblingStage::HandedOver if is_successor => return Ok(SiblingWait::HandedOver),
                 SiblingStage::HandedOver | SiblingStage::Left => return Ok(SiblingWait::MustList),
                 SiblingStage::Holding { since } => Deadline(since.checked_add(WATCH_DELAY)),
+                // No timer is needed. The predecessor wakes this thread when it acquires the lock,
+                // and when its `SiblingHandle` is dropped. That drop happens however its wait or
+                // its release ends.
                 SiblingStage::Waiting | SiblingStage::Releasing => Deadline::NEVER,
             };
             let change = StageChange { sibling: predecessor, old_stage: stage, session };
@@ -265,8 +272,8 @@ impl SiblingHandle {
         self.own_entry.state.change(|state| state.stage = SiblingStage::Holding { since });
     }
 
-    /// Passes the lock to the successor, if there is one. Returns whether `node` was deleted;
-    /// otherwise the caller has to delete it.
+    /// If there is a successor, tries to pass the lock to it with a transaction that deletes
+    /// `node`. Whatever the outcome, `self` is dropped, and that drop wakes the successor.
     pub(crate) fn try_hand_over(self, node: &ProtectedNode, call: &Call<'_>) -> HandOverOutcome {
         let Some(hand_over) = self.begin_release(node) else { return HandOverOutcome::MustDelete };
         match call.auxiliary().write(&node.session, hand_over, Repeat::Idempotent) {
@@ -283,6 +290,9 @@ impl SiblingHandle {
                 }
             }
             failed => {
+                // The call does not record auxiliary writes by itself. If this write lost its
+                // reply, it may have deleted the node. So if the caller's delete fails too, the
+                // error must say that the release may have been applied.
                 call.note_write(&failed);
                 HandOverOutcome::MustDelete
             }
@@ -318,8 +328,9 @@ impl SiblingHandle {
         Some(delete.check(successor, Version::Any))
     }
 
-    /// Records that the transaction has succeeded, and wakes the successor by dropping the handle.
-    /// After a reconnect the transaction proves nothing, and the successor lists the contenders.
+    /// Records that the transaction has succeeded, and wakes the successor. After a reconnect the
+    /// success does not prove that the successor is first in line. Then the hand-over is not
+    /// recorded, and the successor lists the contenders.
     fn finish_hand_over(self, shared: &Shared) {
         if shared.connection() == self.own_entry.connection {
             self.own_entry.state.lock().stage = SiblingStage::HandedOver;
@@ -355,8 +366,8 @@ impl Siblings {
         by_number.get(&number).filter(|contender| self.includes(contender)).cloned()
     }
 
-    /// The role must match because roles have different rivals: a `Lock` may hold while a reader
-    /// is before it, but a writer may not.
+    /// Whether `contender` is one of these siblings. The role must match because roles have
+    /// different rivals: a `Lock` may hold while a reader is before it, but a writer may not.
     fn includes(&self, contender: &Sibling) -> bool {
         contender.role == self.role && contender.connection == self.connection
     }
@@ -401,11 +412,12 @@ impl Signal for StageChange<'_> {
     }
 }
 
-/// Returns the sequence number in the name of a contender's node, unless the number is exhausted.
+/// Returns the sequence number in a contender's node name, or `None` if the number is exhausted.
 fn valid_sequence_number(name: &str) -> Option<i32> {
     let contender = ContenderName::parse(name, EXCLUSIVE)?;
     if contender.is_exhausted() { None } else { Some(contender.sequence) }
 }
 
-/// How long a sibling may hold the lock before its successor sets a watch on its node.
+/// How long a sibling may hold the lock before its successor sets a watch on the holder's node. It
+/// also limits how long a new contender waits for pending siblings to register.
 const WATCH_DELAY: Duration = Duration::from_millis(10);

@@ -19,7 +19,8 @@ use crate::recipes::lock::read_write::{ReadLock, WriteLock};
 /// Several locks acquired together or not at all, through one client or several.
 ///
 /// The locks are acquired one after the other, always in the order of their paths, so that two
-/// `MultiLock`s cannot deadlock. While it waits for a lock, it holds those before it.
+/// `MultiLock`s cannot deadlock. While a `MultiLock` waits for one lock, it keeps the locks that it
+/// has already acquired.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

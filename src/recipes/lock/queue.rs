@@ -70,7 +70,8 @@ pub(crate) struct LockQueue {
     pub(crate) identifier: Arc<[u8]>,
     pub(crate) style: NameStyle,
     pub(crate) role: ContenderRole,
-    /// The name of a persistent child that belongs to the recipe. A new parent gets a copy of it.
+    /// The name of a persistent child in which the recipe stores data. If the parent is replaced,
+    /// this child is copied to the new parent.
     pub(crate) record_child: Option<&'static str>,
 }
 
@@ -166,8 +167,8 @@ impl LockQueue {
         }
     }
 
-    /// Acquires the lock and calls `work`, which returns `None` if it finds the lock lost. Starts
-    /// over in that case, and if the session expires.
+    /// Acquires the lock and calls `work`. Starts over if the session expires, or if `work` returns
+    /// `None`, which means that it has found the lock lost.
     pub(crate) fn while_held<T>(
         &self,
         call: &Call<'_>,
@@ -182,8 +183,8 @@ impl LockQueue {
         }
     }
 
-    /// Ends a `try_` call if the lock has a rival, before the call creates a node that could delay
-    /// other contenders.
+    /// If a rival holds the lock or waits for it, ends a `try_` call early. The call then creates
+    /// no node, which could delay other contenders.
     fn end_try_if_contended(&self, session: &Session, call: &Call<'_>) -> Result<()> {
         let is_free =
             |children: &ChildNames| !who_holds::has_contender(children, self.role.rivals());
@@ -271,8 +272,8 @@ impl LockQueue {
         }
     }
 
-    /// Waits until `predecessor` hands the lock over, or may be gone. A `try_` call leaves the
-    /// queue instead.
+    /// Waits until `predecessor` hands the lock over or may have left. A `try_` call does not wait:
+    /// if the predecessor still exists, the call deletes its own node and ends.
     fn wait_for_predecessor(
         &self,
         hold: &mut Hold,
@@ -337,7 +338,8 @@ impl fmt::Debug for LockQueue {
     }
 }
 
-/// Waits without a listing, if the contender with the previous number is a sibling.
+/// If the contender with the previous number is a sibling, waits for it without a listing. Returns
+/// the next step.
 fn wait_for_previous_sibling(
     hold: &Hold,
     session: &Session,
@@ -349,6 +351,8 @@ fn wait_for_previous_sibling(
     }
     Ok(match sibling.wait_for_previous(session, call)? {
         SiblingWait::HandedOver => AcquireStep::Claim,
+        // `MustWatch` leads to a listing too: only `wait_for_predecessor` sets the watch, and it
+        // takes the predecessor's name from a listing.
         SiblingWait::MustList | SiblingWait::MustWatch => AcquireStep::List,
     })
 }

@@ -39,8 +39,8 @@ use crate::recipes::lock::mutex::Lock;
 #[doc(alias = "InterProcessMutex")]
 pub struct ReentrantLock {
     lock: Lock,
-    /// The inner guard of each thread that has re-entrant guards. There are several entries if one
-    /// thread has lost the lock and another thread holds it now.
+    /// For each thread, the [`LockGuard`] that its re-entrant guards share. There are several
+    /// entries if one thread has lost the lock and another thread holds it now.
     guards_by_thread: Arc<Mutex<HashMap<ThreadId, Weak<LockGuard>>>>,
 }
 
@@ -140,7 +140,7 @@ impl ReentrantGuard {
     /// to confirm it.
     ///
     /// # Errors
-    /// The errors of [`LockGuard::release`], if it is the last one.
+    /// For the thread's last guard, the errors of [`LockGuard::release`].
     pub fn release(self) -> Result<()> {
         match Arc::try_unwrap(self.guard) {
             Ok(last) => last.release(),

@@ -23,7 +23,8 @@ use crate::recipes::lock::who_holds::{self, RenewalObstacle};
 /// A parent whose sequence numbers are exhausted.
 pub(super) struct ExhaustedParent<'a> {
     pub(super) target: &'a Target,
-    /// The name of a persistent child that belongs to the recipe. The new parent gets a copy of it.
+    /// The name of a persistent child in which the recipe stores data. It is copied to the new
+    /// parent.
     pub(super) record_child: Option<&'static str>,
 }
 
@@ -69,7 +70,7 @@ impl ExhaustedParent<'_> {
         Err(call.error(RecipeError::SequenceExhausted))
     }
 
-    /// Makes one attempt. `children` must be sorted.
+    /// Makes one attempt to replace the parent. `children` must be sorted.
     fn try_renew(
         &self,
         hold: &mut Hold,
@@ -80,7 +81,8 @@ impl ExhaustedParent<'_> {
         let names: Vec<_> =
             children.iter().filter(|name| Some(*name) != self.record_child).collect();
         let obstacle = who_holds::renewal_obstacle(names.iter().copied());
-        // If several clients find the parent exhausted, only the client with the first name stays.
+        // If several clients find the parent exhausted, only the client whose node name sorts first
+        // keeps its node.
         let stays = obstacle == RenewalObstacle::None && names.first() == Some(&own.as_str());
         if children.contains(&own) && !stays {
             hold.delete_node(call)?;
@@ -97,7 +99,8 @@ impl ExhaustedParent<'_> {
             RenewalObstacle::None => {
                 let record = self.record_child.filter(|name| children.contains(name));
                 match self.replace(hold, record, call) {
-                    // Another client came in between, or an earlier attempt lost its reply.
+                    // Another client has changed the nodes meanwhile, or an earlier attempt was
+                    // applied and lost its reply.
                     Err(error) if is_conflict(&error) => Ok(RenewalOutcome::Contended),
                     Err(error) if error.code() == Some(Code::NoAuth) => {
                         Ok(RenewalOutcome::Impossible)
@@ -108,9 +111,9 @@ impl ExhaustedParent<'_> {
         }
     }
 
-    /// Replaces the parent and its `record` with copies. The same transaction deletes the node of
-    /// `hold`. While that node exists, no other client can replace the parent, so the copies stay
-    /// current.
+    /// Replaces the parent and its child `record` with copies. The same transaction deletes the
+    /// node of `hold`. While that node exists, no other client can replace the parent, so the
+    /// copies cannot come from an older parent.
     fn replace(
         &self,
         hold: &mut Hold,
@@ -153,9 +156,9 @@ fn is_conflict(error: &Error) -> bool {
     matches!(error.code(), Some(Code::NotEmpty | Code::NoNode | Code::BadVersion))
 }
 
-/// How often a contender lists the same children before it gives up, which takes about 2 s.
-/// Contenders of this crate leave at once, unless their machine is busy. Other libraries'
-/// contenders stay.
+/// How many times a contender lists unchanged children before it fails. That takes about 2 s.
+/// Contenders of this crate delete their exhausted nodes at once, unless their machine is busy.
+/// Other libraries' contenders keep their nodes, so the wait needs a limit.
 const MAX_UNCHANGED_POLLS: usize = 200;
 
 /// The longest time between two listings. The average is half as long.

@@ -35,7 +35,8 @@ impl ContenderRole {
         }
     }
 
-    /// Returns the patterns of the contenders that this role waits for if they came earlier.
+    /// Returns the name patterns of this role's rivals. A contender waits for each rival that came
+    /// earlier.
     pub(crate) fn rivals(self) -> &'static [NamePattern<'static>] {
         match self {
             Self::Candidate | Self::Lock | Self::Reader => EXCLUSIVE,
@@ -43,7 +44,7 @@ impl ContenderRole {
         }
     }
 
-    /// Returns the patterns of the contenders that `contenders` lists for this role.
+    /// Returns the name patterns of the nodes that the recipe's `contenders` method lists.
     pub(crate) fn listed_patterns(self) -> &'static [NamePattern<'static>] {
         match self {
             Self::Candidate | Self::Lock => EXCLUSIVE,

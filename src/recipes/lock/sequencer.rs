@@ -66,7 +66,8 @@ pub struct Sequencer {
     czxid: i64,
     /// The path includes the chroot, because the process that checks it may use another chroot.
     path: Arc<str>,
-    /// Reports a missing node to the guard. A parsed sequencer has no guard to report to.
+    /// Tells the guard when a check finds its node missing. In a parsed sequencer, no guard
+    /// listens.
     deletion: Arc<DeletedFlag>,
 }
 
@@ -165,7 +166,7 @@ impl fmt::Display for Sequencer {
 impl FromStr for Sequencer {
     type Err = Error;
 
-    /// Reads what [`Display`](fmt::Display) writes. [`Error::Invalid`] for anything else.
+    /// Parses the text that [`Display`](fmt::Display) writes. Any other text is [`Error::Invalid`].
     fn from_str(text: &str) -> Result<Self> {
         let invalid = |why: &str| Error::invalid("sequencer", text, why);
         let (digits, path) = text.split_at(text.find('/').unwrap_or(text.len()));

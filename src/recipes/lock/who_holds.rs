@@ -28,20 +28,20 @@
 //!
 //! The server's counter stops at 2147483647. From then on every node gets that number, or, if
 //! creates are pipelined, a number past the wrap. Neither says who came first. A client that sees
-//! such a number on its *own* node never claims, whatever the other nodes are.
+//! such a number on its *own* node never claims the lock, whatever the other nodes are.
 //!
 //! Other contenders may still hold the lock under the same parent. The server has assigned all
 //! valid numbers, 0 to 2147483646, before the first exhausted number. As `u32`, exhausted numbers
 //! are greater, so a valid contender never waits for an exhausted contender. So there is at most
-//! one holder: the first valid contender, if there is one. Clients that do not know this rule claim
-//! the lock with an exhausted number once the valid contenders are gone, several at a time. This
-//! crate cannot stop them, but never does so itself.
+//! one holder: the first valid contender, if there is one. Other libraries may not know this rule.
+//! Once the valid contenders are gone, several of their clients may claim the lock at the same
+//! time, with exhausted numbers. This crate cannot stop them.
 
 use crate::path;
 
 /// Whether a contender shares the lock with others.
 ///
-/// The order of the variants is the order of contenders that have the same sequence.
+/// Contenders with the same sequence number are sorted in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ContenderKind {
     /// A lock, a writer or a candidate: holds alone.
@@ -52,7 +52,8 @@ pub(crate) enum ContenderKind {
     Shared,
 }
 
-/// The text before the sequence in the names of one kind of contender.
+/// The text that marks one kind of contender. It comes right before the sequence number in the
+/// node's name.
 ///
 /// Any text may come before the pattern. Usually that is a GUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,8 +83,8 @@ impl<'p> NamePattern<'p> {
     pub(crate) const CURATOR_LEASE: Self = Self::new("-lease-", ContenderKind::Lease);
 }
 
-/// The rivals of a plain lock, a reader and a candidate: the exclusive contenders of all
-/// libraries. Kazoo's plain lock ignores readers too.
+/// The exclusive contenders of all libraries. They are the rivals of a plain lock, a reader and a
+/// candidate. (A plain lock ignores readers, as in Kazoo.)
 pub(crate) const EXCLUSIVE: &[NamePattern<'static>] = &[
     NamePattern::KAZOO_LOCK,
     NamePattern::CURATOR_LOCK,
@@ -116,14 +117,15 @@ impl<'a> ContenderName<'a> {
     /// Parses the name of a child. `None` if it matches none of the patterns.
     pub(crate) fn parse(name: &'a str, patterns: &[NamePattern<'_>]) -> Option<Self> {
         patterns.iter().find_map(|pattern| {
-            // A minus sign may belong to the pattern or to the number. The pattern decides.
+            // A `-` before the digits may be the end of the pattern or the sign of the number. Use
+            // the split whose prefix ends with the pattern.
             let mut cuts = path::sequence_splits(name);
             let (_, sequence) = cuts.find(|(prefix, _)| prefix.ends_with(pattern.text))?;
             Some(Self { name, kind: pattern.kind, sequence })
         })
     }
 
-    /// Whether the sequence no longer says who came first.
+    /// Whether the parent's counter had run out, so that this number does not show who came first.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.sequence < 0 || self.sequence == i32::MAX
     }
@@ -151,15 +153,15 @@ pub(crate) enum LockDecision<'a> {
     },
 }
 
-/// Decides whether the node `own` holds, where up to `leases` rivals may hold at a time.
+/// Decides whether the node `own` holds the lock. Up to `leases` contenders may hold it at a time.
 ///
 /// `children` are the names under the parent, in any order, and `own` is one of them. Children that
 /// match no pattern in `rivals` are ignored. `own` need not be a rival: a reader's rivals are the
 /// writers. If `leases` is 0, it is treated as 1.
 ///
 /// With one lease, the predecessor is the last rival before `own`, so each release wakes one
-/// waiter. With more, *any* earlier contender may release its lease first: watch the children
-/// instead.
+/// waiter. With more leases, *any* earlier contender may release first, so the caller must watch
+/// the children instead.
 pub(crate) fn decide<'a>(
     children: impl IntoIterator<Item = &'a str> + Clone,
     own: &str,
@@ -181,7 +183,7 @@ pub(crate) fn decide<'a>(
     let Some(watched) = before.len().checked_sub(leases.max(1)) else {
         return LockDecision::Held;
     };
-    // `watched` is less than the length, as at least 1 was subtracted.
+    // The index `watched` is in range, because at least 1 was subtracted from the length.
     let (_, rival, _) =
         before.select_nth_unstable_by(watched, |a, b| a.sort_key().cmp(&b.sort_key()));
     LockDecision::Wait { predecessor: rival.name }
@@ -189,7 +191,7 @@ pub(crate) fn decide<'a>(
 
 /// Returns the names of all contenders, in the order in which they get the lock.
 ///
-/// Contenders with exhausted numbers are at the end, and never get it.
+/// Contenders with exhausted numbers are at the end, and never get the lock.
 pub(crate) fn ordered<'a>(
     children: impl IntoIterator<Item = &'a str>,
     patterns: &[NamePattern<'_>],
@@ -210,7 +212,7 @@ pub(crate) fn has_contender<'a>(
 /// What keeps an exhausted parent from being replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RenewalObstacle<'a> {
-    /// Nothing lasting: all children are contenders with exhausted numbers.
+    /// No lasting obstacle: all children are contenders with exhausted numbers.
     None,
     /// Contenders with valid numbers, which will hold the lock and then leave. This is the name of
     /// the last such contender.

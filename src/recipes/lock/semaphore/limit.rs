@@ -76,7 +76,7 @@ impl LeaseLimit {
         }
     }
 
-    /// Refuses a maximum that the node cannot store.
+    /// Fails if `max` does not fit into an `i32`, as a stored maximum must.
     pub(super) fn check_range(max: u32, op: &'static str, path: &str) -> Result<()> {
         if i32::try_from(max).is_err() {
             return Err(Error::invalid(op, path, "at most 2147483647 leases"));

@@ -1,8 +1,8 @@
 //! A semaphore: up to N leases at a time.
 //!
 //! Leases are taken under a [lock](crate::recipes::Lock). A client that gets the lock keeps it
-//! while it waits for a free lease. So leases go to clients first come, first served, only one
-//! client at a time watches them, and there are never more than the maximum.
+//! while it waits for a free lease. So clients get leases in the order of their arrival. Only one
+//! client at a time watches the leases, and their number never exceeds the maximum.
 
 mod limit;
 
@@ -138,10 +138,10 @@ impl Semaphore {
     }
 
     /// Sets which library's layout to use. Defaults to [`NameStyle::Kazoo`]. All clients of a
-    /// semaphore must use the same.
+    /// semaphore must use the same layout.
     ///
-    /// Curator's layout does not store the maximum. So create all handles with the same one, or use
-    /// a [shared count](Self::shared_count).
+    /// Curator's layout does not store the maximum. So create all handles with the same maximum, or
+    /// use a [shared count](Self::shared_count).
     pub fn name_style(mut self, style: NameStyle) -> Self {
         self.limit.storage = match (style, self.limit.storage) {
             (NameStyle::Kazoo, LimitStorage::Nowhere) => LimitStorage::OnNode,
@@ -200,7 +200,8 @@ impl Semaphore {
     ///
     /// # Errors
     /// The errors of [`acquire`](Self::acquire), and [`Error::Invalid`] if `count` is 0 or above
-    /// the maximum. A handle that follows a stored maximum waits for that to be raised instead.
+    /// the maximum. If the handle follows a stored maximum, a larger `count` is no error: the call
+    /// waits until the maximum is raised.
     pub fn acquire_many(&self, count: u32) -> Result<Vec<SemaphoreGuard>> {
         self.acquire_until(count, self.target.deadline(), "acquire_many")
     }
@@ -294,7 +295,7 @@ impl Semaphore {
         })
     }
 
-    /// Runs a call that waits for servers only.
+    /// Runs a call that waits only for the servers, and never for other clients.
     fn run<T>(&self, op: &'static str, work: impl FnOnce(&Call<'_>) -> Result<T>) -> Result<T> {
         self.target.run(self.target.deadline(), op, work)
     }
@@ -343,8 +344,8 @@ impl Semaphore {
         EnsurePath { data, ..EnsurePath::parents(acl) }.create(&call.auxiliary(), client, path)
     }
 
-    /// Ends a `try_` call if too few leases are free, before the call takes the lock and delays
-    /// other clients.
+    /// If too few leases are free, ends a `try_` call early. The call then does not take the lock,
+    /// which would delay other clients.
     fn end_try_if_full(&self, count: u32, call: &Call<'_>) -> Result<()> {
         let usage = call.in_a_session(&self.target.client, |session| {
             let read = || self.read_usage(session, UsageRead::List, call);
@@ -408,7 +409,7 @@ impl Semaphore {
         }
     }
 
-    /// Returns `None` if a node was missing, after it has created that node.
+    /// Makes one attempt to read the usage. If a node is missing, creates it and returns `None`.
     fn try_read_usage(
         &self,
         client: &Client,
@@ -548,17 +549,20 @@ fn submit_count(
     })
 }
 
-/// Up to this maximum, listing the leases costs no more than reading their number from a stat.
+/// If a semaphore's maximum is at most this number, listing its leases costs no more than reading
+/// their number from a stat.
 const MAX_LISTED_LEASES: u32 = 16;
 
 /// How the leases are counted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum UsageRead {
-    /// By the stat of their parent. The count is too high if the parent has other children or is
-    /// unreadable; then a listing follows.
+    /// Take the number of children from the stat of the leases' parent. The count is too high if
+    /// the parent has other children or is unreadable. So if too few leases seem free, a listing
+    /// follows.
     CountChildren,
     List,
-    /// By a listing, with watches on the leases and on a maximum that the handle follows.
+    /// List the leases and watch them. If the handle follows the stored maximum, watch that node
+    /// too.
     ListAndWatch,
 }
 
