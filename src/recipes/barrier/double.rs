@@ -15,7 +15,7 @@
 //! So `ready` counts only for members that were created before it (by czxid). A later member waits
 //! for a newer `ready`. A member that finds the barrier complete replaces the old `ready`, in one
 //! transaction. (Kazoo counts the left-over as a member, and opens one member too early.) The last
-//! member that leaves deletes it, in one transaction with its own node.
+//! member that leaves deletes `ready` and its own node in one transaction.
 
 use std::fmt;
 use std::ops::Deref;
@@ -218,8 +218,8 @@ impl DoubleBarrier {
         ProtectedNode::create_unlisted(session, &options, call).map(Hold::new)
     }
 
-    /// Waits until the barrier is complete. Returns the transaction that created `ready`, or `None`
-    /// if our node was deleted.
+    /// Waits until enough members have arrived. Returns the zxid that created `ready`, or `None` if
+    /// our node was deleted.
     fn wait_until_open(&self, own: &Hold, call: &Call<'_>) -> Result<Option<i64>> {
         let mut was_absent = false;
         let mut was_created = false;
@@ -229,8 +229,8 @@ impl DoubleBarrier {
             let watch = match self.check_and_open(own, was_absent, call)? {
                 BarrierStatus::Open(ready) => return Ok(Some(ready)),
                 BarrierStatus::NodeLost => return Ok(None),
-                // The watch has reported a new `ready`, which is newer than our node. It is deleted
-                // already, because the first members have left.
+                // The watch has reported that `ready` was created after our node, so the barrier
+                // has opened. The faster members have already left and deleted `ready`.
                 BarrierStatus::Closed(..) if was_created => {
                     return Ok(Some(own.session().last_zxid()));
                 }
@@ -264,8 +264,8 @@ impl DoubleBarrier {
         }
     }
 
-    /// Checks whether the barrier is complete, and creates `ready` if it is. `was_absent` says that
-    /// an earlier check by this member found no `ready`.
+    /// Checks whether enough members have arrived, and if so creates `ready`. `was_absent` is true
+    /// if an earlier check by this member found no `ready`.
     fn check_and_open(
         &self,
         own: &Hold,
@@ -276,7 +276,8 @@ impl DoubleBarrier {
         let ready = self.target.below(READY_NODE);
         loop {
             let read = call.repeat(session, Repeat::Read, |session| {
-                // Read first: a member that completes the barrier after this changes the version.
+                // Read the barrier's node first. If another member completes the barrier after this
+                // read, the node's version changes.
                 let node = call.submit(session, op::GetData::new(&*self.target.path))?;
                 let ready = call.submit_exists(session, &ready, true)?;
                 let own = call.submit_exists(session, own.path(), false)?;
@@ -295,7 +296,8 @@ impl DoubleBarrier {
             if !own_node.exists() {
                 return Ok(BarrierStatus::NodeLost);
             }
-            // If each member listed the others, N members would read N squared names.
+            // Skip the listing while the node has too few children. If each member listed the
+            // others, N members would read N² names.
             if usize::try_from(node.1.num_children)
                 .is_ok_and(|children| children < self.required_members)
             {
@@ -320,8 +322,9 @@ impl DoubleBarrier {
         }
     }
 
-    /// Creates `ready`, in place of an old `ready` if there is one, provided that the counted
-    /// members still exist. Returns its transaction, or `None` if the caller has to check again.
+    /// Creates `ready`, provided that the counted members still exist. With `replaces_old`, deletes
+    /// the old `ready` in the same transaction. Returns the zxid of the create, or `None` if the
+    /// caller has to check the barrier again.
     ///
     /// Also rewrites the data of the barrier's node. That changes its version, which
     /// [`withdraw`](Self::withdraw) checks.
@@ -359,8 +362,8 @@ impl DoubleBarrier {
                 // Another member has created `ready` since our check, so `ready` is newer than our
                 // node.
                 Err(error) if error.is_node_exists() => Ok(Some(session.last_zxid())),
-                // Usually another member has created `ready`, but any write to the barrier's node
-                // causes this too.
+                // The barrier's node has a new version. Usually another member has created `ready`,
+                // but any other write to the node has the same effect.
                 Err(error) if error.code() == Some(Code::BadVersion) => Ok(None),
                 Err(Error::Transaction { index: 0, code: Code::NoAuth, .. }) if may_write => {
                     may_write = false;
@@ -381,8 +384,9 @@ impl DoubleBarrier {
         }
     }
 
-    /// Deletes our node, unless another member has counted it and completed the barrier meanwhile.
-    /// Then this member has to enter too, and the result is the transaction that created `ready`.
+    /// Deletes our node and returns `None`. But if another member has counted our node and
+    /// completed the barrier meanwhile, this member has to enter too. Then the node stays, and the
+    /// result is the zxid that created `ready`.
     fn withdraw(&self, own: &mut Hold, call: &Call<'_>) -> Result<Option<i64>> {
         let session = own.session().clone();
         let ready = self.target.below(READY_NODE);
@@ -419,14 +423,15 @@ impl DoubleBarrier {
 enum BarrierStatus {
     /// Our node is gone.
     NodeLost,
-    /// The barrier is complete, since this transaction.
+    /// Enough members have arrived. Holds the zxid that created `ready`, or a later zxid.
     Open(i64),
     /// There are too few members. Holds whether `ready` exists, and the watch on `ready`.
     Closed(Existence, Option<Watch>),
 }
 
-/// Returns the transaction that created `ready`. If `ready` is hidden, the stat of the barrier's
-/// `node` shows that transaction, which has changed both its data and its children.
+/// Returns the zxid that created `ready`. If `ready` is hidden, derives the zxid from `node`, the
+/// stat of the barrier's node: the transaction that creates `ready` changes both the data and the
+/// children of that node.
 fn ready_czxid(ready: Existence, node: &Stat) -> Option<i64> {
     match ready {
         Existence::Present(stat) => Some(stat.czxid),
@@ -473,18 +478,19 @@ impl Inside {
         self.leave_until(Deadline::after(timeout), "leave_timeout")
     }
 
-    /// The member with the lowest name stays until it is alone, and waits for the highest. All
-    /// others leave, and wait for the lowest. So each member that leaves wakes one other member,
-    /// and the last member wakes all.
+    /// Leaves in an order that avoids needless wake-ups. The member with the lowest name keeps its
+    /// node until it is alone, and watches the member with the highest name. Every other member
+    /// deletes its node, and watches the lowest member. So each member that leaves wakes at most
+    /// one other member, and the last member wakes all.
     fn leave_until(mut self, deadline: Deadline, op: &'static str) -> Result<()> {
         let target = self.target.clone();
         let session = self.hold.session().clone();
         let leave = |call: &Call<'_>| {
             let own = path::name(self.hold.path()).to_owned();
-            // Members that have not entered, with their czxids. They may be waiting for us to
-            // leave.
+            // Members that arrived after `ready` and have not entered, with their czxids. They may
+            // be waiting for us to leave.
             let mut late_members: Vec<(String, i64)> = Vec::new();
-            // The first list of members, or the last list that contained our node.
+            // The last listing that contained our node, or the first listing if none did.
             let mut known_members = ChildNames::default();
             let mut is_first = true;
             loop {
@@ -548,9 +554,9 @@ impl Inside {
         left.map_err(Error::continued_in_background)
     }
 
-    /// Deletes our node and `ready`. Only the last member deletes `ready`, because slower members
-    /// may not have seen it earlier. `version` is the version of the barrier's node when this
-    /// member was alone.
+    /// Deletes our node and `ready`. Only the last member deletes `ready`, because until then a
+    /// slower member may not have seen `ready`. `version` is the version of the barrier's node when
+    /// this member was alone.
     fn leave_last(&mut self, session: &Session, version: i32, call: &Call<'_>) -> Result<()> {
         let both = Transaction::new()
             .check(&*self.target.path, version)
@@ -580,8 +586,8 @@ impl Deref for Inside {
     }
 }
 
-/// Returns the children that are members. Their names have 32 hex digits, as Kazoo and this crate
-/// write them, or with dashes, as Curator does.
+/// Returns the children that are members. A member's name has 32 hex digits. Curator adds four
+/// dashes; Kazoo and this crate add none.
 fn member_names(names: &ChildNames) -> impl Iterator<Item = &str> {
     let is_member = |name: &&str| {
         let dashes = name.bytes().filter(|byte| *byte == b'-').count();
@@ -591,13 +597,13 @@ fn member_names(names: &ChildNames) -> impl Iterator<Item = &str> {
     names.iter().filter(is_member)
 }
 
-/// The maximum number of members whose nodes the transaction that creates `ready` checks.
+/// The transaction that creates `ready` checks the nodes of at most this many members.
 const MAX_CHECKED_MEMBERS: usize = 1_000;
 
 /// The length of a member's name, with dashes.
 const MAX_NAME_LEN: usize = 36;
 
-/// The name that Kazoo and Curator use.
+/// The name of the node that opens the barrier, as in Kazoo and Curator.
 const READY_NODE: &str = "ready";
 
 impl fmt::Debug for DoubleBarrier {

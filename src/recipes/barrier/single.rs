@@ -1,4 +1,4 @@
-//! `Barrier`: all that arrive wait until somebody opens it.
+//! `Barrier`: processes wait until somebody opens the barrier.
 //!
 //! ```text
 //! <path>      persistent, empty; the barrier is closed while it exists
@@ -86,13 +86,13 @@ impl Barrier {
         let Target { client, path, acl, .. } = &self.target;
         let exists = |path: &str| call.exists(client, path);
         let parent = path::parent(path).unwrap_or("/");
-        // This changes whenever a child of the parent is created or deleted.
+        // The parent's `pzxid` changes whenever one of its children is created or deleted.
         let children_version =
             |parent: Existence| parent.stat().map(|parent| (parent.czxid, parent.pzxid));
         loop {
             let before = exists(parent)?;
-            // Create the parent first. After a lost reply, its stat shows whether our create was
-            // applied.
+            // Create the parent first. If the reply to the barrier's create is lost, the parent's
+            // stat shows whether that create may have been applied.
             if !before.exists() {
                 self.target.ensure_above(call, path)?;
                 continue;
@@ -132,7 +132,7 @@ impl Barrier {
 
     fn remove_in_call(&self, call: &Call<'_>) -> Result<bool> {
         let Target { client, path, .. } = &self.target;
-        // After a delete without a reply: the node that it aimed at, and its error.
+        // Set after a delete that got no reply: the node that was to be deleted, and the error.
         let mut lost: Option<(Existence, Error)> = None;
         loop {
             // Read behind a `sync`: a lagging server may not show a new barrier, or our lost
@@ -142,8 +142,8 @@ impl Barrier {
                 return Ok(lost.is_some());
             }
             if let Some((before, error)) = lost.take() {
-                // A different czxid means the next round. If the node is unreadable, we cannot
-                // tell.
+                // A different czxid means that the barrier was opened and closed again. An
+                // unreadable node shows no czxid, so the call fails with the delete's error.
                 let (before, now) = before.stat().zip(found.stat()).ok_or(error)?;
                 if before.czxid != now.czxid {
                     return Ok(true);
