@@ -76,6 +76,7 @@ pub enum CloseMode {
 }
 
 struct LatchState {
+    /// Whether a close skips the last call of the listener; see [`CloseMode::Silent`].
     closes_silently: AtomicBool,
     stop_request: Arc<StopRequest>,
     leadership: Waitable<Option<Arc<Leadership>>>,
@@ -144,10 +145,11 @@ impl Latch {
         self.queue.path()
     }
 
-    /// Asks a running listener to stop. Once it has returned, resigns or leaves the queue, and
-    /// waits for the server to confirm it. Does not wait if it is called inside the listener. Nor
-    /// does it wait for a node whose create lost its reply while the client is still disconnected:
-    /// that node is deleted in the background after the reconnect.
+    /// Asks a running listener to stop. Once the listener has returned, resigns or leaves the
+    /// queue, and waits for the server to confirm it. Does not wait if it is called inside the
+    /// listener. If the create of the candidate's node has lost its reply and the client is still
+    /// disconnected, it does not wait for that node either. The node is then deleted in the
+    /// background after the reconnect.
     ///
     /// # Errors
     /// * The error that had already ended the latch, such as [`Error::Closed`].
@@ -177,7 +179,7 @@ impl Latch {
     }
 
     fn stop(&self) {
-        // In a forked child, the listener and the locks of its signal belong to the parent.
+        // In a forked child, the listener and the stop signal's locks belong to the parent process.
         if self.queue.target.client.shared().is_forked() {
             return;
         }
@@ -195,7 +197,7 @@ impl Drop for Latch {
 }
 
 impl LatchState {
-    /// `queue` does not keep the client alive.
+    /// The body of the latch's thread. `queue` does not keep the client alive.
     fn run(
         &self,
         queue: &LockQueue,
@@ -211,7 +213,8 @@ impl LatchState {
         closed.and_then(|()| old_nodes.iter().try_for_each(release))
     }
 
-    /// Adds the nodes of finished terms, which are being deleted in the background, to `old_nodes`.
+    /// Campaigns and leads, one term after the other, until the latch is closed. The node of each
+    /// finished term is deleted in the background, and is added to `old_nodes`.
     fn run_terms(
         &self,
         queue: &LockQueue,
@@ -221,7 +224,7 @@ impl LatchState {
     ) -> Result<()> {
         let client = &queue.target.client;
         let path = queue.path();
-        // After a panic the listener is called again the next time, like other callbacks.
+        // As with other callbacks, a listener that has panicked is still called for later changes.
         let mut notify = |leadership: Option<&Leadership>| {
             if work.run_user_code(|| listener(leadership)).is_err() {
                 client_log!(Warn, client.label(), "{path}: the listener of the latch panicked");
@@ -288,7 +291,8 @@ impl LatchState {
     }
 }
 
-/// Waits for the leadership. After an error, `candidate` has the node that is still in line.
+/// Waits for the leadership. After an error, `candidate` holds this latch's node if that node is
+/// still in the queue.
 fn campaign(
     queue: &LockQueue,
     session: &Session,
@@ -300,7 +304,8 @@ fn campaign(
     prune_deleted(old_nodes, call)?;
     loop {
         *candidate = None;
-        // While a server can reply, a close lets the create finish, so that the node is known.
+        // While the client is connected, a close does not cancel the create. So the latch learns
+        // the node's name, and can delete the node.
         let (node, listed) =
             ProtectedNode::create(session, &queue.node_options(), &call.deferring_cancel())?;
         let is_elected = queue.wait_for_turn(candidate.insert(Hold::new(node)), listed, call)?;
@@ -312,7 +317,7 @@ fn campaign(
     }
 }
 
-/// Removes the nodes that no longer exist.
+/// Removes from `nodes` the entries that are known to be deleted.
 fn prune_deleted(nodes: &mut Vec<ProtectedNode>, call: &Call<'_>) -> Result<()> {
     nodes.retain(|node| node.session.is_alive());
     while let Some(node) = nodes.last() {
@@ -324,7 +329,7 @@ fn prune_deleted(nodes: &mut Vec<ProtectedNode>, call: &Call<'_>) -> Result<()> 
     Ok(())
 }
 
-/// A node that is lost needs no release.
+/// Treats the release of a lost node as a success.
 fn ignore_lost(released: Result<()>) -> Result<()> {
     released.or_else(|error| if error.is_lost() { Ok(()) } else { Err(error) })
 }

@@ -215,7 +215,8 @@ impl Election {
         let leadership = self.campaign()?;
         leadership.held_node().set_stop_signal(stop);
         let result = lead(&leadership);
-        // If this fails, the resignation goes on in the background, or the leadership was lost.
+        // An error needs no handling: either the resignation continues in the background, or the
+        // leadership was already lost.
         let _ = leadership.resign();
         Ok(result)
     }
@@ -247,7 +248,7 @@ impl Election {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     pub fn run_again<T>(&self, mut lead: impl FnMut(&Leadership) -> ControlFlow<T>) -> Result<T> {
-        // One call for all terms, so that a cancel between two of them is noticed.
+        // All terms of leadership run in one call, so that a cancel between two terms is noticed.
         self.queue.target.run(Deadline::NEVER, "run_again", |call| {
             let stop = self.next_stop_request.lock().clone();
             loop {
@@ -354,7 +355,8 @@ impl Leadership {
         session.new_call("proclaim", path).retry_until_deadline().run(|call| {
             match call.write(session, set, Repeat::Idempotent) {
                 Err(error) if error.is_no_node() => {
-                    // Whatever became of a lost attempt, the node is gone.
+                    // The node is gone, so it no longer matters whether an earlier attempt was
+                    // applied.
                     call.note_not_applied();
                     self.0.held_node().deletion().report();
                     Err(call.error(RecipeError::NotHeld))

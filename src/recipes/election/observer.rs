@@ -44,17 +44,19 @@ use crate::recipes::watch::try_recv::TryRecv;
 pub struct Observer {
     queue: LockQueue,
     last_seen: Waitable<Option<LastSeen>>,
-    /// Kept outside `last_seen`, because a waiting thread has taken that value out.
+    /// Not part of `last_seen`, because a thread that waits in `recv` takes that value out, and
+    /// `is_fresh` must still work.
     freshness: Freshness,
 }
 
 #[derive(Default)]
 struct LastSeen {
-    /// The leader that was returned last; `None` before the first.
+    /// The leader that was returned last. `None` before the first result, and `Some(None)` if there
+    /// was no leader.
     reported_leader: Option<Option<Contender>>,
     /// Fires when the leader may have changed.
     watch: Option<Watch>,
-    /// `None` before the first read.
+    /// When to read the leader again. `None` before the first read.
     reread: Option<Reread>,
 }
 
@@ -96,8 +98,8 @@ impl Observer {
         self.queue.target.try_run("try_recv", |call| self.recv_in_call(call)).map(TryRecv::of)
     }
 
-    /// Whether the client is connected, and no change was announced since the leader that was
-    /// returned last; see [`DataWatch::is_fresh`](crate::recipes::DataWatch::is_fresh).
+    /// Whether the client is connected, and no watch event has arrived since the leader was last
+    /// read; see [`DataWatch::is_fresh`](crate::recipes::DataWatch::is_fresh).
     pub fn is_fresh(&self) -> bool {
         self.freshness.is_fresh(&self.queue.target.client)
     }
