@@ -23,10 +23,10 @@ use crate::recipes::lock::guard::Hold;
 pub struct HeldLease {
     lease: Lease,
     fence: i64,
-    /// The data that was written.
+    /// The record that this guard has written to the lease's node.
     record: Vec<u8>,
     end: Instant,
-    /// How often the handle had released a lease when this guard was created.
+    /// The handle's release count when this guard was created. A later release ends this guard too.
     release_count: u64,
 }
 
@@ -40,9 +40,9 @@ impl HeldLease {
         Self { lease, fence, record, end, release_count }
     }
 
-    /// Whether the lease is still running. This is calculated from the leader's clock when the
-    /// lease was acquired, and the time that has passed in this process since. It does not ask a
-    /// server. It returns false once a later guard of the same handle has released the lease.
+    /// Whether the lease is still running. The answer comes from two clocks: the ZooKeeper leader's
+    /// clock at the acquisition, and this process's clock since then. It does not ask a server. It
+    /// returns false once a later guard of the same handle has released the lease.
     pub fn is_held(&self) -> bool {
         Instant::now() < self.end && self.lease.history().release_count == self.release_count
     }
@@ -101,8 +101,8 @@ impl HeldLease {
         }
     }
 
-    /// Continues the release on a thread. It waits for the lease's lock, which background requests
-    /// cannot do.
+    /// Continues the release on a new thread. A background request would not do, because the
+    /// release has to wait for the lease's lock.
     fn release_in_background(mut self) -> Result<()> {
         // The thread must not own the client. This clone keeps the client alive until the thread
         // has started.
@@ -155,8 +155,9 @@ impl HeldLease {
         call.write(session, delete, Repeat::IfNotApplied).map(|_| true)
     }
 
-    /// Whether this is the guard's record. A copy counts too: when the lock's sequence numbers are
-    /// used up, the parent and the record are created again in one transaction.
+    /// Whether `data` and `stat` belong to the record that this guard has written, or to a copy of
+    /// that record. The copy is made when the lock's sequence numbers are used up: the parent and
+    /// the record are then created again in one transaction, and so have the same czxid.
     pub(super) fn owns_record(
         &self,
         data: &[u8],

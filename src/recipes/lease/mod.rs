@@ -120,14 +120,14 @@ pub struct Lease {
     queue: LockQueue,
     identifier: String,
     duration: Duration,
-    /// The history by path, because the slots of a [`MultiLease`] are clones of one handle.
+    /// One history for each path, because the slots of a [`MultiLease`] are clones of one handle.
     history: Arc<Mutex<BTreeMap<Arc<str>, LeaseHistory>>>,
 }
 
-/// What a handle, its clones and their guards have done.
+/// The acquisitions and releases of one lease, by a handle, its clones and their guards.
 #[derive(Debug, Default)]
 struct LeaseHistory {
-    /// The end of the lease that was acquired last, unless it was released.
+    /// When the most recently acquired lease ends. `None` if there is none, or it was released.
     end: Option<Instant>,
     release_count: u64,
 }
@@ -301,7 +301,7 @@ impl fmt::Debug for Lease {
     }
 }
 
-/// Whether a transaction was refused because the lock was lost, or because somebody wrote the
+/// Whether a transaction has failed with a conflict: the lock was lost, or somebody wrote the
 /// record without the lock.
 fn is_conflict(error: &Error) -> bool {
     let code = error.code();
@@ -318,7 +318,7 @@ fn parse_record(data: &[u8], call: &Call<'_>) -> Result<Option<LeaseRecord>> {
     }
 }
 
-/// Kazoo's name of the record.
+/// The name of the node that stores the record, as in Kazoo.
 const RECORD_NODE: &str = "lease_holder";
 
 const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);

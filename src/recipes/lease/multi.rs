@@ -37,7 +37,7 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 #[doc(alias = "MultiNonBlockingLease")]
 pub struct MultiLease {
     target: Target,
-    /// The lease of slot 0, from which the other leases are made when they are needed.
+    /// The handle for slot 0. The other slots' handles are cloned from it when they are needed.
     first_slot: Lease,
     slot_count: u32,
 }
@@ -93,8 +93,8 @@ impl MultiLease {
         self.acquire_until(Deadline::after(timeout), "acquire_timeout")
     }
 
-    /// Renews this holder's lease if it has one. Otherwise acquires the first that is free or has
-    /// ended, and returns `None` if there is none.
+    /// Renews this holder's lease if it has one. Otherwise acquires the first lease that is free or
+    /// has ended. Returns `None` if other holders have all leases.
     ///
     /// # Errors
     /// See [`Lease::try_acquire`].
@@ -133,12 +133,12 @@ impl MultiLease {
             _ => None,
         };
         let mut now_ms = i64::MAX;
-        // Derive the leader's clock from the end of the first lease and the time that it has left.
+        // Estimate the ZooKeeper leader's clock: the end of the lease in slot 0, minus that lease's
+        // remaining time.
         if let Some(end_ms) = first_end {
             if let Some((_, end)) = self.first_slot.find_other_holder(call)? {
-                now_ms = end_ms.saturating_sub(saturating_millis(
-                    end.saturating_duration_since(Instant::now()),
-                ));
+                let time_left = end.saturating_duration_since(Instant::now());
+                now_ms = end_ms.saturating_sub(saturating_millis(time_left));
             }
         }
         records.retain(|_, record| record.end * 1000 > now_ms);
@@ -147,19 +147,14 @@ impl MultiLease {
         Ok(own.into_iter().chain(free).chain(running).map(|slot| self.lease_in_slot(slot)))
     }
 
-    /// Returns the records by their slots, up to this holder's record.
+    /// Reads the records in slot order, and stops after this holder's own record.
     fn read_records(&self, call: &Call<'_>) -> Result<BTreeMap<u32, LeaseRecord>> {
         let mut records = BTreeMap::new();
         for first in (0..self.slot_count).step_by(READ_BATCH_LEN) {
             let has_own = call.repeat(&self.target.client, Repeat::Read, |client| {
                 let submit = |slot| {
-                    Ok((
-                        slot,
-                        call.submit(
-                            client,
-                            op::GetData::new(self.lease_in_slot(slot).record_path()),
-                        )?,
-                    ))
+                    let path = self.lease_in_slot(slot).record_path();
+                    Ok((slot, call.submit(client, op::GetData::new(path))?))
                 };
                 let reads: Result<Vec<_>> =
                     (first..self.slot_count).take(READ_BATCH_LEN).map(submit).collect();

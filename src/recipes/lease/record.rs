@@ -4,8 +4,8 @@
 //! {"version": 1, "holder": "worker 7", "end": "2026-11-26T13:00:00"}
 //! ```
 //!
-//! Written as Python's `json.dumps` writes it. When reading, members may come in any order and
-//! there may be others, as in Kazoo. Times are UTC, in whole seconds.
+//! The record is written as Python's `json.dumps` writes it. As in Kazoo, the reader accepts the
+//! JSON members in any order, and ignores unknown members. Times are UTC, in whole seconds.
 //!
 //! Source: Kazoo 2.11 `recipe/lease.py`.
 
@@ -117,7 +117,7 @@ fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
         - 1
 }
 
-/// The year, month and day of a number of days since the epoch.
+/// Converts days since the epoch to a year, a month and a day.
 fn date_from_days(days: i64) -> (i64, i64, i64) {
     // A year has 365 or 366 days, so the first guess is never too late, and at most a little too
     // early.

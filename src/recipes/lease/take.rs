@@ -18,9 +18,10 @@ use crate::recipes::lease::{HeldLease, Lease, MAX_DURATION, is_conflict, parse_r
 use crate::recipes::lock::guard::Hold;
 
 impl Lease {
-    /// Takes the lease if this holder may have it. To renew a lease, `renewed` is its guard: then
-    /// no other record is replaced. If another client has the lease and `sets_watch` is true, the
-    /// result has a watch on its record.
+    /// Takes the lease if it is free, has ended, or has this holder's identifier. For a renewal,
+    /// `renewed` is the current guard, and only that guard's record is replaced. The inner `Err`
+    /// means that another client has the lease. With `sets_watch`, that `Err` carries a watch on
+    /// the other client's record.
     pub(super) fn take(
         &self,
         renewed: Option<&HeldLease>,
@@ -33,8 +34,8 @@ impl Lease {
         let mut lost_write = None;
         let taken = self.queue.while_held(call, |lock| {
             match self.take_under_lock(&lock, renewed, &mut lost_write, sets_watch, call) {
-                // The renewal may have been done. Another attempt would see the new fence, and
-                // conclude that another client has the lease.
+                // Do not retry: the renewal may have been applied. Another attempt would see the
+                // new fence, and conclude that another client has the lease.
                 Err(error @ Error::SessionExpired { .. }) if renewed.is_some() => {
                     Ok(Some(Err(error)))
                 }
@@ -44,8 +45,8 @@ impl Lease {
         taken.and_then(|taken| taken)
     }
 
-    /// Returns the fence and the end of another client's lease, if one is certainly running. This
-    /// does not take the lock: a client that failed while it held the lock would keep the holder
+    /// If another client certainly holds the lease, returns that lease's fence and end. This check
+    /// does not take the lock. A client that failed while it held the lock would keep the holder
     /// from renewing.
     pub(super) fn find_other_holder(
         &self,
@@ -67,7 +68,8 @@ impl Lease {
             Err(error) if !error.is_no_node() => return Err(error),
             _ => return Ok(None),
         }
-        // This transaction only reads the leader's clock: it creates, writes and deletes a node.
+        // This transaction creates, writes and deletes a node. Its only purpose is the write's
+        // `mtime`, which shows the ZooKeeper leader's clock.
         let path = self.queue.target.below(&NameStyle::Kazoo.unique_name("__clock__"));
         let create = op::Create::new(path.as_str()).acl(acl.iter().cloned());
         let stamp = Transaction::new().op(create).set_data(&*path, "", 0).delete(&*path, 1);
@@ -78,7 +80,8 @@ impl Lease {
         }))
     }
 
-    /// `None` if the lock was lost meanwhile.
+    /// Like [`take`](Self::take), while the caller holds `lock`. Returns `None` if the lock was
+    /// lost meanwhile. `lost_write` carries a write without a reply over to the next attempt.
     fn take_under_lock(
         &self,
         lock: &Hold,
@@ -88,7 +91,8 @@ impl Lease {
         call: &Call<'_>,
     ) -> Result<Option<Result<HeldLease, LeaseTaken>>> {
         loop {
-            // This write changes no data. Its reply shows the leader's clock.
+            // This write changes no data. The `mtime` in its reply shows the ZooKeeper leader's
+            // clock.
             let stamp = op::SetData::new(lock.path(), &*self.queue.identifier);
             let current =
                 self.read_with_time(lock.session(), stamp, |stat| Some(stat.mtime_ms), call)?;
@@ -141,8 +145,8 @@ impl Lease {
         }
     }
 
-    /// Reads the record and the leader's clock, in one round trip. `time` extracts the clock from
-    /// the reply to the write `stamp`. Returns `None` if that write finds no node.
+    /// Reads the record and the ZooKeeper leader's clock, in one round trip. `stamp` is a write,
+    /// and `time` extracts the clock from its reply. Returns `None` if that write finds no node.
     fn read_with_time<O: Operation + Clone>(
         &self,
         client: &Client,
@@ -168,7 +172,7 @@ impl Lease {
         })
     }
 
-    /// Replaces the record that was seen, and returns the fence of the new one.
+    /// Replaces the `current` record with `data`, and returns the new record's fence.
     fn replace_record(
         &self,
         lock: &Hold,
@@ -187,8 +191,8 @@ impl Lease {
         Ok(results.iter().find_map(OpResult::created).map(|created| created.zxid))
     }
 
-    /// Returns what to wait for while the record with this `fence` holds the lease until
-    /// `retry_at`.
+    /// Describes another client's lease, which has this `fence` and ends at `retry_at`. With
+    /// `sets_watch`, also watches its record.
     fn describe_other_lease(
         &self,
         fence: Option<i64>,
@@ -222,7 +226,8 @@ impl Lease {
     }
 }
 
-/// Waits until one of the leases can be taken. `leases` lists them for each attempt.
+/// Waits until one of the leases can be taken, and takes it. Each attempt calls `leases` to get the
+/// candidates.
 pub(super) fn acquire_first<L: Iterator<Item = Lease>>(
     call: &Call<'_>,
     leases: impl Fn() -> Result<L>,
@@ -245,20 +250,20 @@ pub(super) fn acquire_first<L: Iterator<Item = Lease>>(
     }
 }
 
-/// The record, and the leader's time.
+/// The lease record, and the ZooKeeper leader's clock at the read.
 struct TimedRecord {
     data: Vec<u8>,
     /// `None` if there is no record.
     stat: Option<Stat>,
-    /// The leader's clock, some time after `sent_at`.
+    /// The ZooKeeper leader's clock, read at some moment after `sent_at`.
     now_ms: i64,
     sent_at: Instant,
 }
 
 impl TimedRecord {
-    /// Returns the earliest moment at which the leader's clock can show `ms`.
+    /// Returns the earliest local instant at which the ZooKeeper leader's clock can show `ms`.
     fn instant_of(&self, ms: i64) -> Instant {
-        // The time in a reply is rounded down.
+        // Add 1 ms, because the time in a reply is rounded down.
         let now_ms = self.now_ms.saturating_add(1);
         let left = u64::try_from(ms.saturating_sub(now_ms)).unwrap_or(0);
         let left = Duration::from_millis(left).min(MAX_DURATION);
@@ -268,7 +273,7 @@ impl TimedRecord {
 
 /// A record that was sent, and may have been written.
 struct LostWrite {
-    /// The fence of the record that it replaces.
+    /// The fence of the record that this write replaces. `None` if there was no record.
     replaced_fence: Option<i64>,
     data: Vec<u8>,
     until: Instant,
@@ -276,7 +281,7 @@ struct LostWrite {
 
 /// Another client has the lease.
 pub(super) struct LeaseTaken {
-    /// When to try again if nothing happens before.
+    /// When to try again, unless the watch fires first.
     retry_at: Instant,
     /// Fires when the record changes.
     watch: Option<Watch>,
