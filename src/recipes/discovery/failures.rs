@@ -6,7 +6,7 @@
 //!     └ counted└ the second of two: down
 //! ```
 //!
-//! It does not read the clock: each call passes the time.
+//! This module does not read the clock: each call passes the time.
 //!
 //! Source: Curator `DownInstancePolicy`, `details/DownInstanceManager`.
 
@@ -21,13 +21,15 @@ pub(super) struct InstanceFailures {
     window: Duration,
     /// The recent errors, by the id of the instance.
     counts: HashMap<String, ErrorCount>,
-    /// When old errors were last removed. That is done once in a window, not for each error.
+    /// When old errors were last removed. The removal runs at most once per window, not for each
+    /// error.
     swept_at: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct ErrorCount {
-    /// A record with the same id but other data is another instance.
+    /// The instance that has failed. A record with the same id but other data counts as another
+    /// instance.
     instance: ServiceInstance,
     first_error_at: Instant,
     errors: u32,

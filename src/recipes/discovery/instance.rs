@@ -5,8 +5,9 @@
 //!  "registrationTimeUTC":1586597630241,"serviceType":"DYNAMIC","uriSpec":null}
 //! ```
 //!
-//! Written on one line, in this order, as Jackson does; with `"enabled":false` at the end if it is
-//! disabled. Read in any order, ignoring unknown members, as Curator does.
+//! The record is written as Jackson writes it: on one line, and in this order. A disabled instance
+//! also has `"enabled":false` at the end. As in Curator, the reader accepts the members in any
+//! order, and ignores unknown members.
 //!
 //! Source: Curator 5 `ServiceInstance`, `details/JsonInstanceSerializer`.
 
@@ -37,7 +38,8 @@ pub struct ServiceInstance {
     pub port: Option<u16>,
     /// The port of the same service with TLS.
     pub ssl_port: Option<u16>,
-    /// Any other data: the text of a JSON value. For Java it has the name of its class as `@class`.
+    /// Any other data: the text of a JSON value. For Java clients, the value names its Java class
+    /// in the member `@class`.
     pub payload: Option<String>,
     /// When the instance was registered, in milliseconds since the Unix epoch, by the clock of its
     /// process. 0 unless it is set. Informational only.
@@ -61,7 +63,7 @@ pub enum ServiceKind {
     DynamicSequential,
     /// Until it is unregistered or deleted: a persistent node.
     Permanent,
-    /// The same as `Permanent`, in Curator too.
+    /// The same as `Permanent`. Curator treats the two kinds alike too.
     Static,
 }
 
@@ -137,7 +139,7 @@ impl ServiceInstance {
         self
     }
 
-    /// Fails if the payload or the `uri_spec` is not JSON.
+    /// Returns the record as JSON. Fails if the payload or the `uri_spec` is not JSON.
     pub(crate) fn encode(&self) -> Result<String, &'static str> {
         let mut text = String::from("{\"name\":");
         json::write_text(&self.name, &mut text);
@@ -172,10 +174,11 @@ impl ServiceInstance {
         Ok(text)
     }
 
-    /// `None` if the data is not the record of an instance.
+    /// Parses a record. Returns `None` if `data` is not the record of an instance.
     pub(crate) fn decode(data: &[u8]) -> Option<Self> {
         let members = json::parse_object(std::str::from_utf8(data).ok()?)?;
-        // Of two members with the same name the last counts, as in Jackson. Null counts as missing.
+        // If two members have the same name, the last counts, as in Jackson. A `null` counts as a
+        // missing member.
         let find = |name| {
             let known = members.iter().rev().find(|(known, _)| known == name).map(|(_, it)| it);
             known.filter(|value| **value != Value::Other(NULL))

@@ -17,15 +17,16 @@ pub struct ServiceCache {
     parsed_instances: Arc<Mutex<ParsedInstances>>,
 }
 
-/// The instances that were parsed from the cache's nodes. Each node is parsed once for each change,
-/// not in each call.
+/// The instances that were parsed from the cache's nodes. A node is parsed again only after it has
+/// changed.
 #[derive(Default)]
 struct ParsedInstances {
     /// The cache's change counter at the last update; see [`Cache::changed_since`].
     change_counter: u64,
     /// The sorted paths of the nodes whose data is an instance.
     paths: Vec<Arc<str>>,
-    /// The instances, in the same order. An update copies the list only while a picker uses it.
+    /// The instances, in the order of `paths`. If a picker is still using the list, an update
+    /// copies it first.
     instances: Arc<Vec<Arc<ServiceInstance>>>,
 }
 
@@ -39,8 +40,8 @@ impl ServiceCache {
         self.shared_instances().to_vec()
     }
 
-    /// Whether the client is connected and has read every change announced so far; see
-    /// [`Cache::is_fresh`].
+    /// Whether the client is connected and has read every change that a watch has reported so far;
+    /// see [`Cache::is_fresh`].
     pub fn is_fresh(&self) -> bool {
         self.cache.is_fresh()
     }

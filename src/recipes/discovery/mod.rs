@@ -102,7 +102,7 @@ impl Discovery {
         self
     }
 
-    /// Returns the path above the services.
+    /// Returns the path of the node whose children are the services.
     pub fn path(&self) -> &str {
         &self.target.path
     }

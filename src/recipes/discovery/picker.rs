@@ -43,9 +43,9 @@ pub struct Picker {
 
 enum Strategy {
     Random,
-    /// Where the search for the next instance begins.
+    /// Holds the index at which the search for the next instance begins.
     RoundRobin(AtomicUsize),
-    /// The instance that was picked last, and where it was found.
+    /// Holds the list index and the instance of the last pick.
     Sticky(Mutex<Option<(usize, Arc<ServiceInstance>)>>),
 }
 
@@ -71,8 +71,9 @@ impl Picker {
         Self { cache, strategy, failures: Mutex::default() }
     }
 
-    /// Sets how many errors within `window` make an instance count as down: it is skipped until
-    /// `window` has passed since the first of them. Defaults to 2 in 30 s, as in Curator.
+    /// Sets how many errors within `window` make an instance count as down. The instance is then
+    /// skipped until `window` has passed since the first of these errors. Defaults to 2 in 30 s, as
+    /// in Curator.
     #[doc(alias("DownInstancePolicy"))]
     pub fn down_after(mut self, errors: u32, window: Duration) -> Self {
         self.failures = Mutex::new(InstanceFailures::new(errors, window));
@@ -91,16 +92,16 @@ impl Picker {
         self.cache.is_fresh()
     }
 
-    /// Returns an instance that is enabled and not down, or `None` if there is none. It looks at
-    /// instances only until it finds one, so its time does not grow with their number.
+    /// Returns an instance that is enabled and not down, or `None` if there is none. The search
+    /// stops at the first such instance, so its time does not grow with the number of instances.
     pub fn pick(&self) -> Option<Arc<ServiceInstance>> {
         self.pick_where(|_| true)
     }
 
     /// Like [`pick`](Self::pick), but only among the instances for which `fit` returns true.
     ///
-    /// All filters share the turn of a round-robin picker and the choice of a sticky one. Use one
-    /// picker for each filter.
+    /// A round-robin picker keeps one position for all filters, and a sticky picker keeps one
+    /// choice. So use a separate picker for each filter.
     pub fn pick_where(
         &self,
         fit: impl Fn(&ServiceInstance) -> bool,
