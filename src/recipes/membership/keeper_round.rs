@@ -33,12 +33,13 @@ pub(super) struct KeeperRound {
 
 enum KeeperStep {
     Begin,
-    /// Looks for a persistent node to take over. If taking over fails, the node must not be
-    /// deleted. So this comes first: after a create without a reply, nobody knows whose node it is.
+    /// Looks for an existing persistent node to take over. Such a node must not be deleted if the
+    /// take-over fails. The check precedes the create, because after a create without a reply the
+    /// keeper could not tell who has created the node.
     FindExisting(ExistsRequest),
     Create(TaskRequest<Created>),
-    /// Creates a container together with its child that has the TTL. Servers would keep a container
-    /// that has never had a child.
+    /// Creates a container and its TTL child in one transaction. Servers would never delete a
+    /// container that has never had a child.
     CreateContainer(TaskRequest<Vec<OpResult>>, Duration),
     CreateParents(Box<ParentCreation>),
     /// Reads the node's stat, and watches the node.
@@ -62,10 +63,10 @@ struct RoundState {
     shared: Arc<KeeperShared>,
     session: Session,
     plan: RoundPlan,
-    /// The [unconfirmed create](super::keeper_state::KeeperState::unconfirmed_create) from before
-    /// this round's create.
+    /// The value that [`unconfirmed_create`](super::keeper_state::KeeperState::unconfirmed_create)
+    /// had before this round's create.
     earlier_unconfirmed_create: Option<Session>,
-    /// The transaction in which this round has created the node.
+    /// The zxid of this round's create, if this round has created the node.
     create_zxid: Option<i64>,
     /// The czxid of the node whose data this round has written.
     written_node_czxid: Option<i64>,
@@ -190,7 +191,8 @@ impl RoundState {
         Ok(self.after_create(zxid)?)
     }
 
-    /// `zxid` is the transaction that created the node.
+    /// Returns the step that follows a create. `zxid` is the result of the create: its zxid, or its
+    /// error.
     fn after_create(&mut self, zxid: Result<Option<i64>>) -> Result<KeeperStep> {
         self.note_data_sent(&zxid);
         match zxid {
@@ -208,8 +210,9 @@ impl RoundState {
     }
 
     fn after_failed_create(&mut self, error: Error) -> Result<KeeperStep> {
-        // Servers check the ACL first, so a refusal does not say that an earlier create has failed.
-        // An ephemeral node that exists may be ours, which its owner will show.
+        // A refusal shows only that this create has failed. An earlier create may have succeeded,
+        // because servers check the ACL first. So restore the earlier state. The exception is an
+        // existing ephemeral node: it may be ours, and the next read shows its owner.
         let may_be_own = error.is_node_exists() && self.shared.lifetime == NodeLifetime::Ephemeral;
         if is_refusal(&error) && error.applied() == Applied::No && !may_be_own {
             self.shared
@@ -243,7 +246,8 @@ impl RoundState {
                 Ok(self.after_read())
             }
             Err(error) => {
-                // This fails unless the node is hidden.
+                // `Existence::of` passes the error on, unless the error means that the node is
+                // hidden.
                 self.last_existence = Existence::of(Err(error))?;
                 self.watch = None;
                 Ok(KeeperStep::WatchParent(TaskRequest::default()))
@@ -308,7 +312,8 @@ impl RoundState {
         Ok(self.after_owner_check(!is_own))
     }
 
-    /// The node exists. It `is_taken` if another session owns it.
+    /// Returns the next step once the node's owner is known. `is_name_taken` is true if another
+    /// session owns the node.
     fn after_owner_check(&mut self, is_name_taken: bool) -> KeeperStep {
         if is_name_taken {
             self.shared.state.change(|state| state.node = None);
@@ -373,7 +378,7 @@ impl RoundState {
                 WatchCoverage::Deletion
             }
             Err(error) if error.is_no_node() => return Ok(KeeperStep::Done),
-            // The earlier watch may not report when the name is free.
+            // The node is unreadable, so the earlier watch may not report its deletion.
             Err(error) if error.code() == Some(Code::NoAuth) => WatchCoverage::NoEvents,
             Err(error) => return Err(error.into()),
         };
@@ -462,7 +467,8 @@ impl RoundState {
         if !has_new_data && self.session.scope().reread_reason(reread, has_event).is_none() {
             return Err(Suspend::Wait(reread.deadline()));
         }
-        // The watch of a hidden node is on its parent's children.
+        // After these events the node may still exist. `ChildrenChanged` occurs for a hidden node,
+        // because the watch is then on its parent.
         let may_remain = |kind| matches!(kind, EventKind::DataChanged | EventKind::ChildrenChanged);
         if !self.watch.iter().flat_map(Watch::try_iter).all(|event| may_remain(event.kind)) {
             self.shared.state.change(|state| state.node = None);
@@ -484,5 +490,5 @@ impl RoundState {
     }
 }
 
-/// The name that Curator's `PersistentTtlNode` uses.
+/// The name of the child that has the TTL, as in Curator's `PersistentTtlNode`.
 const TTL_CHILD_NAME: &str = "touch";

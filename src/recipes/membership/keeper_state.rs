@@ -17,7 +17,7 @@ use crate::recipes::membership::leftover::{Leftover, PersistentLeftover};
 pub(crate) enum NodeLifetime {
     Ephemeral,
     Persistent,
-    /// A container with a child that expires unless it is touched.
+    /// A container whose child expires unless the keeper writes to that child within the TTL.
     Ttl(Duration),
 }
 
@@ -27,7 +27,8 @@ pub(crate) struct KeeperShared {
     pub(crate) path: Arc<str>,
     pub(crate) acl: Arc<[Acl]>,
     pub(crate) lifetime: NodeLifetime,
-    /// Whether a call waits for the first node, and gets the error if that cannot be created.
+    /// Whether a call such as `keep` waits for the first create. If that create fails, the keeper
+    /// ends and the call gets the error.
     pub(crate) is_create_awaited: bool,
     pub(crate) state: Waitable<KeeperState>,
 }
@@ -38,7 +39,7 @@ pub(crate) struct KeeperState {
     pub(crate) data: Arc<[u8]>,
     /// Counts the changes of `data`.
     pub(crate) data_version: u64,
-    /// The data version that the node holds.
+    /// The `data_version` whose data the node holds. `None` before the first write.
     pub(crate) written_version: Option<u64>,
     /// The last data version that may have reached the node.
     pub(crate) sent_version: Option<u64>,
@@ -50,23 +51,25 @@ pub(crate) struct KeeperState {
     pub(crate) node: Option<CreatedNode>,
     /// A session in which a create was sent, or is about to be sent, and has no reply yet.
     pub(crate) unconfirmed_create: Option<Session>,
-    /// Whether the node has existed since it was last deleted by us. A persistent node is then
+    /// Whether the node has existed, and we have not deleted it since. A persistent node is then
     /// still there, even after its session has ended.
     pub(crate) may_outlive_session: bool,
-    /// Whether the node is ours to delete. That is so once the keeper has created it, or has taken
-    /// it over and the caller has the handle.
+    /// Whether the node is ours to delete. A node that the keeper has created is always ours. A
+    /// node that the keeper has taken over is ours once the caller has the handle.
     pub(crate) is_own: bool,
     /// How many times the node was created.
     pub(crate) creation_count: u64,
     /// The czxid of the node that was created last.
     pub(crate) last_czxid: Option<i64>,
-    /// Whether that node is [hidden](crate::client::call::read::Existence::Hidden).
+    /// Whether the node was [hidden](crate::client::call::read::Existence::Hidden) when it was last
+    /// found.
     pub(crate) is_hidden: bool,
-    /// Another session has the name.
+    /// Whether another session's node is at the path.
     pub(crate) is_name_taken: bool,
     /// Why the last attempt to create the node failed.
     pub(crate) last_error: Option<Error>,
-    /// Whether the handle was dropped. The keeper then deletes a node that it still creates.
+    /// Whether the handle was dropped. If a create is still in flight, the keeper deletes that
+    /// node.
     pub(crate) is_dropped: bool,
     /// The keeper has ended.
     pub(crate) is_ended: bool,
@@ -113,8 +116,8 @@ impl KeeperShared {
         })
     }
 
-    /// Returns the node that the caller has to delete, if a node of ours may exist. A keeper that
-    /// has not ended yet may still create a node, and deletes that node itself.
+    /// If a node of ours may exist, returns it, and the caller has to delete it. A create that is
+    /// still in flight is not included while the keeper runs: the keeper deletes that node itself.
     pub(crate) fn take_leftover(&self, client: &Client) -> Option<Leftover> {
         let lifetime = self.lifetime;
         let path = self.path.clone();
@@ -152,8 +155,9 @@ impl KeeperShared {
         }
     }
 
-    /// If `error` says that the servers refuse new data, reverts to the data that was written last,
-    /// so that the node is kept. Returns whether it did.
+    /// Handles a failed round. If `error` is a refusal of new data, reverts to the data that was
+    /// written last, so that the node can still be kept. Returns whether `error` was such a
+    /// refusal.
     pub(super) fn revert_refused_data(&self, plan: &RoundPlan, error: &Error) -> bool {
         is_refusal(error)
             && self.state.change(|state| {
@@ -174,7 +178,8 @@ impl KeeperShared {
     }
 }
 
-/// What the node has to be, at the start of a round.
+/// A snapshot of the shared state at the start of a round: the data to write, and what is known
+/// about the node.
 pub(super) struct RoundPlan {
     pub(super) data: Arc<[u8]>,
     pub(super) data_version: u64,
@@ -184,8 +189,8 @@ pub(super) struct RoundPlan {
     pub(super) known_czxid: Option<i64>,
 }
 
-/// Whether a server or this client has refused a request, so that sending it again unchanged is of
-/// no use now.
+/// Whether a server or this client has refused a request. Repeating the same request at once would
+/// fail again.
 pub(crate) fn is_refusal(error: &Error) -> bool {
     matches!(error, Error::Refused { .. } | Error::Invalid { .. })
 }

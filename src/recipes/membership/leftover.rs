@@ -1,4 +1,4 @@
-//! Deletes a node that is no longer kept, unless another client has its name by now.
+//! Deletes the node of a closed keeper, unless another client has replaced that node.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(crate) enum Leftover {
 #[derive(Clone)]
 pub(crate) struct PersistentLeftover {
     pub(super) path: Arc<str>,
-    /// The transaction that created it. `None` if the create got no reply.
+    /// The zxid of the node's creation. `None` if the create got no reply.
     pub(super) czxid: Option<i64>,
     /// Whether it was [hidden](Existence::Hidden) when the keeper read it last.
     pub(super) is_hidden: bool,
@@ -53,8 +53,8 @@ impl Leftover {
             }
             Self::Persistent { client, node } => (client, node),
         };
-        // Fail at once if the session is already silent. Only a later expiry waits for the next
-        // session.
+        // If the session is already silent, fail at once. Wait for the next session only if the
+        // session expires during the delete.
         unless_silent(client, call, |call| call.check())?;
         let mut has_lost_delete = false;
         call.in_a_session(client, |session| {
@@ -69,7 +69,7 @@ impl Leftover {
                 },
             };
             match remove_unless_silent(session, &node.path, is_own, call) {
-                // The delete whose reply was lost with the session has been applied.
+                // An earlier delete has removed the node, but the session expired before its reply.
                 Err(Error::Recipe { why: RecipeError::NotHeld, .. }) if has_lost_delete => Ok(()),
                 removed => removed
                     .inspect_err(|error| has_lost_delete |= error.applied() == Applied::Unknown),
@@ -79,8 +79,8 @@ impl Leftover {
 
     /// Like [`remove_in_background`](Self::remove_in_background), for a node that is known to
     /// exist. A persistent node is deleted without a read first, so that the delete is still sent
-    /// if the client is closed right afterwards. That needs a connection: after an outage, the name
-    /// may belong to another node.
+    /// if the client is closed right afterwards. The read is skipped only while the client is
+    /// connected: after an outage, the name may belong to another node.
     pub(crate) fn remove_existing(self) {
         match self {
             Self::Persistent { client, node } if client.state() == SessionState::Connected => {

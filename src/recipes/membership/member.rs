@@ -4,8 +4,8 @@ use crate::error::Result;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::target::Target;
 
-/// Returns the identifier of a member from the name and the data of its node, or `None` if that
-/// node is not a member.
+/// Takes a node's name and data, and returns the member's identifier. Returns `None` if the node is
+/// not a member.
 pub(super) type Identify = fn(&str, &[u8]) -> Option<Vec<u8>>;
 
 /// A member of a [`Party`](super::Party) or of a group ([`GroupMember`](super::GroupMember)).

@@ -23,7 +23,8 @@ use crate::recipes::common::worker::FAILURE_BACKOFF;
 use crate::recipes::membership::keeper_round::KeeperRound;
 use crate::recipes::membership::keeper_state::{KeeperShared, NodeLifetime, RoundPlan};
 
-/// Starts the keeper for the method `op`. It also ends with the client.
+/// Starts the keeper; errors name the method `op`. The keeper ends when its handle or the client is
+/// closed.
 pub(crate) fn start(
     shared: &Arc<KeeperShared>,
     client: &Client,
@@ -43,7 +44,7 @@ struct NodeKeeper {
     shared: Arc<KeeperShared>,
     client: Client,
     round: Option<KeeperRound>,
-    /// The last backoff after a failure. It grows until a round succeeds.
+    /// The length of the last backoff. It grows with each failure, until a round succeeds.
     backoff: Duration,
     running_backoff: Option<KeeperBackoff>,
 }
@@ -116,8 +117,9 @@ impl NodeKeeper {
         let error = error.with_maybe_applied(false);
         client_log!(Warn, self.client.label(), "cannot keep {}: {error}", self.shared.path);
         let was_never_created = self.shared.state.change(|state| {
-            // The node may still exist, and has to be deleted in the end. Remember the session of
-            // an ephemeral node. A persistent node is found by its czxid.
+            // The node may still exist, and has to be deleted when the handle is closed. For that,
+            // an ephemeral node needs its session, so remember the session. A persistent node is
+            // found by its czxid.
             let session = state.node.take().map(|node| node.session);
             if session.is_some() && self.shared.lifetime == NodeLifetime::Ephemeral {
                 state.unconfirmed_create = session;

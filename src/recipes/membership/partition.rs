@@ -79,7 +79,7 @@ impl<T> Partition<T> {
 
     fn wait<U>(&self, until: Deadline, ready: impl FnMut() -> Option<U>) -> Option<U> {
         let nodes: Vec<_> = self.held_items.iter().map(|(_, hold)| hold.held_node()).collect();
-        // A reconnect wakes the client's list, and makes a refresh of the party due.
+        // A reconnect wakes the client's waiters. The party then has to be listed again.
         let lists =
             [self.session.loss_waiters(), self.party.waiters(), &self.session.shared().waiters];
         HeldNode::wait(&nodes, &lists, until, ready)

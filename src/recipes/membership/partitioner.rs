@@ -96,7 +96,7 @@ pub struct Partitioner<T> {
     /// Sorted, without duplicates.
     items: Arc<[T]>,
     settle_time: Duration,
-    /// The members as they were listed last, and since when no change was seen.
+    /// The last listing of the members, and the time since which it has not changed.
     stable_members: Arc<Mutex<Option<(ChildNames, Instant)>>>,
 }
 
@@ -154,7 +154,7 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
     /// `time_boundary`: 30 s). The members may use different times.
     ///
     /// After a change, a waiting member lists the party again after a tenth of this time, or after
-    /// 1 s if that is less. So the changes in between cost one list together.
+    /// 1 s if that is less. So one listing covers all changes during that pause.
     pub fn settle(mut self, time: Duration) -> Self {
         self.settle_time = time;
         self
@@ -205,8 +205,9 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         self.target.cancel();
     }
 
-    /// Returns when a party with these members will have settled. The time runs across calls, or
-    /// calls with a short timeout would never succeed.
+    /// Returns the time at which the party counts as settled, if it keeps these `members`. The
+    /// start of the wait is remembered across calls; otherwise calls with a short timeout would
+    /// never succeed.
     fn settle_deadline(&self, members: ChildNames) -> Deadline {
         let mut stable_members = self.stable_members.lock();
         let same = stable_members.take().filter(|(before, _)| *before == members);
@@ -221,9 +222,10 @@ impl<T: Ord + Clone + Display> Partitioner<T> {
         Ok(queue.acl(self.target.acl.iter().cloned()))
     }
 
-    /// Returns the items of the member whose node is `node`, given the `children` of the party.
-    /// Returns `None` if that node is missing, or if another member has the same identifier. That
-    /// is usually an earlier run of this process, whose session has not expired yet.
+    /// Returns the items that are assigned to this member. `node` is this member's node name, and
+    /// `children` lists the party. Returns `None` if `node` is missing, or if another member has
+    /// the same identifier. Such a member is usually an earlier run of this process, whose session
+    /// has not expired yet.
     fn assigned_items(&self, children: &ChildNames, node: &str) -> Option<Vec<&T>> {
         let mut members: Vec<_> = children.iter().map(identifier_in).collect();
         members.sort_unstable();
@@ -263,8 +265,8 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         self.acquire_until(self.partitioner.target.deadline())
     }
 
-    /// Like [`acquire`](Self::acquire), but waits up to `timeout`. The time for the party to settle
-    /// runs from the first call that has seen its current members.
+    /// Like [`acquire`](Self::acquire), but waits up to `timeout`. The settle time starts with the
+    /// first call that has seen the party's current members.
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire).
@@ -340,7 +342,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         })
     }
 
-    /// Acquires the share, as long as the session lives.
+    /// Acquires the share in this session. Fails if the session ends.
     fn acquire_in_session(&self, session: &Session, call: &Call<'_>) -> Result<Partition<T>> {
         loop {
             let (share, watch) = self.await_share(session, call)?;
@@ -381,7 +383,8 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
                 }
                 (WakeReason::Event, _) => {
                     *self.partitioner.stable_members.lock() = None;
-                    // Otherwise each of N members that start together would list N names N times.
+                    // Pause, so that one listing covers several changes. Otherwise, if N members
+                    // start together, each would list N names N times.
                     call.pause((self.partitioner.settle_time / 10).min(MAX_RELIST_DELAY))?;
                 }
                 _ => {}
@@ -389,8 +392,9 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
         }
     }
 
-    /// Acquires the locks of these items one by one. Releases them and returns `None` as soon as
-    /// the party changes: a member that holds one of them may be waiting for another.
+    /// Acquires the locks of these items one by one. If the party changes, releases them and
+    /// returns `None` at once. Otherwise two members with different views of the party could wait
+    /// for each other's locks.
     fn acquire_locks(
         &self,
         share: Vec<&T>,
@@ -418,7 +422,7 @@ impl<T: Ord + Clone + Display> PartitionMember<T> {
     }
 }
 
-/// Kazoo's names.
+/// The names of the partitioner's two children, as in Kazoo.
 const PARTY_NODE: &str = "party";
 const LOCKS_NODE: &str = "locks";
 

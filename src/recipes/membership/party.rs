@@ -14,8 +14,8 @@ use crate::recipes::membership::member::Member;
 use crate::recipes::membership::member_cache::MemberCache;
 use crate::recipes::membership::persistent_node::{KeptNode, PersistentNode};
 
-/// Defines the methods that all parties have, for a type with the fields `target` and `identifier`
-/// and the methods `node` and `identify`.
+/// Defines the methods that all parties have. The type needs the fields `target` and `identifier`,
+/// and the methods `new_member_node` and `member_identifier`.
 macro_rules! party_methods {
     ($name:ident, $(#[$join:meta])*) => {
         impl $name {
@@ -258,7 +258,7 @@ impl Deref for Membership {
     }
 }
 
-/// Part of the names of a party's members.
+/// The text that marks a node's name as a member of a [`Party`].
 const MEMBER_NAME_MARK: &str = "__party__";
 
 #[cfg(test)]

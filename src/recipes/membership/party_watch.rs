@@ -29,9 +29,9 @@ pub(crate) struct PartyWatch {
 struct MemberList {
     /// The names of their nodes, sorted.
     names: ChildNames,
-    /// Nobody takes its event, so the signal stays set.
+    /// The watch on the party's children. Its event is never consumed, so the signal stays set.
     watch: Watch,
-    /// Whether a later list has differed.
+    /// Whether a later listing has differed from `names`.
     is_outdated: AtomicBool,
 }
 

@@ -94,16 +94,16 @@ impl PersistentNode {
 
     /// Makes the node persistent: it stays if the process dies. Dropping the handle still deletes
     /// it. If there is a persistent node with this name already, [`keep`](Self::keep) takes it
-    /// over. If `keep` fails, or a [started](Self::start) handle is dropped before it has taken the
-    /// node over, that node stays.
+    /// over. The existing node is not deleted if `keep` fails, or if a [started](Self::start)
+    /// handle is dropped before the take-over.
     pub fn persistent(mut self) -> Self {
         self.lifetime = NodeLifetime::Persistent;
         self
     }
 
     /// Gives the node a TTL of at least 2 ms: it outlives the process and its sessions by that
-    /// time. The node is a container with a child that expires, and that the client renews after
-    /// half of the `ttl`. Dropping the handle does not delete it. This is Curator's
+    /// time. The node is a container, and its child has the TTL. The client renews the child after
+    /// half of the `ttl`. Dropping the handle does not delete the node. This is Curator's
     /// `PersistentTtlNode`.
     ///
     /// Nodes that exist already are taken over as they are: a child that has not expired keeps its
@@ -191,7 +191,8 @@ impl PersistentNode {
         })
     }
 
-    /// Starts the task that creates the node. Dropping the handle ends it and deletes the node.
+    /// Starts the task that creates the node. Dropping the returned handle ends the task and
+    /// deletes the node.
     fn start_keeper(&self, op: &'static str, is_create_awaited: bool) -> Result<KeptNode> {
         if let NodeLifetime::Ttl(ttl) = self.lifetime {
             // Validate the TTL here, before the keeper creates any parent.
@@ -225,8 +226,8 @@ pub struct Presence {
     pub czxid: Option<i64>,
     /// The session that owns the node. `None` while it does not exist.
     pub session_id: Option<i64>,
-    /// How many times the node was created: 1 for the first time, and 1 more after each loss. 0
-    /// until then, after [`start`](PersistentNode::start).
+    /// How many times the node was created: 1 for the first time, and 1 more after each loss. After
+    /// [`start`](PersistentNode::start), it is 0 until the node first exists.
     pub made: u64,
 }
 
@@ -254,9 +255,9 @@ impl KeptNode {
             .is_some_and(|node| node.session.with_current_lease().is_sure())
     }
 
-    /// Whether [`presence`](Self::presence) is up to date: the client is connected, and has found
-    /// this node or another session's node with its name. During an outage that the client has not
-    /// noticed yet, this still returns true.
+    /// Whether [`presence`](Self::presence) is up to date: the client is connected, and has found a
+    /// node at the path, either its own or another session's. During an outage that the client has
+    /// not noticed yet, this still returns true.
     pub fn is_fresh(&self) -> bool {
         if !self.target.client.state().is_connected() {
             return false;
@@ -315,7 +316,8 @@ impl KeptNode {
                 if state.written_version.is_some_and(|written| written >= wanted) {
                     return Some(Ok(()));
                 }
-                // Any other refusal concerns earlier data, and the keeper will still try this data.
+                // A refusal in `last_error` concerns earlier data, so it does not fail this call.
+                // The keeper will still try to write the new data.
                 let has_failed = state.last_error.as_ref().is_some_and(|error| !is_refusal(error));
                 if has_failed || state.is_ended { Some(Err(state.failure(call))) } else { None }
             });
@@ -373,8 +375,8 @@ impl KeptNode {
         closed.map_err(Error::continued_in_background)
     }
 
-    /// Waits until the node exists. With `is_try`, returns false as soon as another session has the
-    /// name.
+    /// Waits until the node exists, and returns true. With `is_try`, returns false as soon as the
+    /// keeper finds another session's node at the path.
     fn await_creation(&self, call: &Call<'_>, is_try: bool) -> Result<bool> {
         let made = self.shared.state.wait(call, |state| {
             if state.node.is_some() {
@@ -400,8 +402,9 @@ impl Drop for KeptNode {
         self.shared.state.change(|state| state.is_dropped = true);
         let exists = self.presence().czxid.is_some();
         let leftover = self.shared.take_leftover(&self.target.client);
-        // Close the keeper only now. Otherwise it might take the leftover itself, and delete the
-        // node too late for a client that is closed right afterwards.
+        // Close the keeper only after taking the leftover. Otherwise the keeper might take the
+        // leftover itself. If the client is closed right after this drop, the keeper's delete would
+        // come too late.
         self.keeper.close();
         match leftover {
             Some(leftover) if exists => leftover.remove_existing(),
