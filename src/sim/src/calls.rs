@@ -11,20 +11,25 @@ use crate::kernel::{self, Kernel};
 use crate::{ending, threads};
 
 pub(crate) fn now(clock_kind: ClockKind) -> Nanos {
-    let time =
-        kernel::with(|kernel| kernel.processes[kernel.owner()].clock.read(clock_kind, kernel.now));
+    let time = kernel::with(|kernel| {
+        kernel.processes[kernel.acting_process()].clock.read(clock_kind, kernel.now)
+    });
     // Preempt after the read, so that the time can be stale when the caller gets it.
     threads::preempt();
     time
 }
 
-/// Converts a timeout on the caller's clock to a deadline in true time. With `absolute_on`, `time`
-/// is a reading of that clock. Without it, `time` is a duration from now.
+/// Converts a timeout on the caller's clock to a deadline in true time. If `absolute_on` names a
+/// clock, `time` is a reading of that clock. If it is `None`, `time` is a duration from now.
 pub(crate) fn deadline(time: Nanos, absolute_on: Option<ClockKind>) -> Nanos {
     kernel::with(|kernel| {
-        let clock = kernel.processes[kernel.owner()].clock;
+        let clock = kernel.processes[kernel.acting_process()].clock;
         let reading = absolute_on.map_or(0, |clock_kind| clock.read(clock_kind, kernel.now));
-        if time == NEVER { NEVER } else { clock.after(time.saturating_sub(reading), kernel.now) }
+        if time == NEVER {
+            NEVER
+        } else {
+            clock.deadline_after(time.saturating_sub(reading), kernel.now)
+        }
     })
 }
 
@@ -51,11 +56,12 @@ pub(crate) fn futex_wake(address: usize, max_count: usize) -> usize {
 }
 
 pub(crate) fn fill_random(bytes: &mut [u8]) -> usize {
-    kernel::with(|kernel| kernel.thread().random.fill(bytes));
+    kernel::with(|kernel| kernel.current_thread().random.fill(bytes));
     bytes.len()
 }
 
-/// Repeats `attempt` after each wake-up, until it does not fail with `EAGAIN` or time is up.
+/// Repeats `attempt` after each wake-up, while it fails with `EAGAIN` and the deadline `until` has
+/// not passed.
 fn retry_while_blocked<T>(
     wait: Wait,
     until: Nanos,
@@ -125,7 +131,7 @@ pub(crate) fn accept(fd: Fd, flags: i32) -> Result<(Fd, SocketAddr)> {
 pub(crate) fn connect(fd: Fd, to: SocketAddr) -> Result<()> {
     threads::stop_if_dying();
     kernel::with(|kernel| kernel.connect(fd, to))?;
-    let connected = blocking_io(fd, Access::Write, 0, |kernel| kernel.connected(fd));
+    let connected = blocking_io(fd, Access::Write, 0, |kernel| kernel.check_connected(fd));
     connected.map_err(|errno| if errno == EAGAIN { EINPROGRESS } else { errno })
 }
 

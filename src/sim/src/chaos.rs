@@ -1,5 +1,5 @@
-//! Random faults. The seed chooses their kinds and rates first, so that seeds differ in character:
-//! some have many short faults of two kinds, and others a few long faults of ten kinds.
+//! Random faults. Each seed first chooses the kinds and rates of its faults, so that seeds differ
+//! widely: some have many short faults of two kinds, and others a few long faults of ten kinds.
 
 use std::thread;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::sim::{Sim, ensembles};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Fault {
-    /// [`Process::pause`], also in the middle of its work.
+    /// [`Process::pause`]. The pause may also begin in the middle of the process's work.
     Pause,
     /// [`Process::kill`], and a restart later. It spares a process whose function has returned.
     Kill,
@@ -40,7 +40,7 @@ pub enum Fault {
     /// [`Member::stop`], and a restart later. A majority may be stopped.
     StopMember,
     /// [`Member::isolate`]. While an isolated leader still serves, no member is stopped or elected.
-    /// That would give two leaders, which no client can notice.
+    /// Either would give two leaders, which no client can notice.
     IsolateMember,
     /// [`Member::elect`].
     Election,
@@ -86,14 +86,14 @@ impl Sim {
     /// Causes random faults for `duration`, and then [heals](Self::heal).
     ///
     /// The seed chooses some of the `faults`, how often they happen, and how long they last: up to
-    /// 45 s. Half of them begin just after a process has sent a request.
+    /// 45 s. Half of the faults begin just after a process has sent a request.
     pub fn chaos(self, duration: Duration, faults: &[Fault]) {
-        run(self, duration, faults);
+        inject_faults(self, duration, faults);
         self.heal();
     }
 }
 
-fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
+fn inject_faults(sim: Sim, duration: Duration, allowed: &[Fault]) {
     let end = sim.now().saturating_add(duration);
     let share = sim.choose(&[0.15, 0.4, 1.0]);
     let mut faults = Vec::new();
@@ -117,7 +117,7 @@ fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
         Chaos { sim, max_duration: Duration::from_millis(max_duration), repairs: Vec::new() };
     // A stale read needs a lag at the right moment, and short lags seldom hit that moment.
     if allowed.contains(&Fault::Lag) && sim.chance(0.25) {
-        for (zk, member) in members() {
+        for (zk, member) in all_members() {
             sim.atomically(|| chaos.inject_into_member(Fault::Lag, zk, member, duration, 1));
         }
     }
@@ -132,7 +132,7 @@ fn run(sim: Sim, duration: Duration, allowed: &[Fault]) {
         let timeout = Duration::from_millis(max_gap).min(end - sim.now().min(end));
         let sender = if follows_message { sim.wait_for_messages(messages, timeout) } else { None };
         if !faults.is_empty() {
-            sim.atomically(|| chaos.cause(sim.choose(&faults), sender));
+            sim.atomically(|| chaos.inject(sim.choose(&faults), sender));
         }
     }
 }
@@ -154,7 +154,7 @@ impl Chaos {
 
     /// Causes a fault. Draws the same random numbers even if shrinking has dropped the fault, so
     /// that the later faults do not change.
-    fn cause(&mut self, fault: Fault, sender: Option<Process>) {
+    fn inject(&mut self, fault: Fault, sender: Option<Process>) {
         let sim = self.sim;
         let short = sim.duration(self.max_duration / 300..=self.max_duration);
         let long = Duration::from_millis(sim.random(0..=self.max_duration.as_millis() as u64));
@@ -168,12 +168,14 @@ impl Chaos {
             | Fault::Election
             | Fault::Sweep
             | Fault::Expire => {
-                if let Some(&(zk, member)) = pick(&members(), target) {
+                if let Some(&(zk, member)) = pick_modulo(&all_members(), target) {
                     self.inject_into_member(fault, zk, member, time, random_bits);
                 }
             }
             _ => {
-                if let Some(process) = sender.or_else(|| pick(&Process::all(), target).copied()) {
+                if let Some(process) =
+                    sender.or_else(|| pick_modulo(&Process::all(), target).copied())
+                {
                     self.inject_into_process(fault, process, time, random_bits);
                 }
             }
@@ -239,7 +241,7 @@ impl Chaos {
         let info = member.info();
         let sessions = zk.sessions();
         let Ok(info) = info else { return };
-        let session = pick(&sessions, random_bits as usize).map(|session| session.id);
+        let session = pick_modulo(&sessions, random_bits as usize).map(|session| session.id);
         let lag = if random_bits % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
         let id = member.id();
         let is_running = info.role != Role::Stopped;
@@ -289,11 +291,11 @@ impl Chaos {
     }
 }
 
-fn members() -> Vec<(&'static Ensemble, &'static Member)> {
+fn all_members() -> Vec<(&'static Ensemble, &'static Member)> {
     let members = |zk: &'static Ensemble| zk.members().iter().map(move |member| (zk, member));
     ensembles().into_iter().flat_map(members).collect()
 }
 
-fn pick<T>(choices: &[T], number: usize) -> Option<&T> {
+fn pick_modulo<T>(choices: &[T], number: usize) -> Option<&T> {
     choices.get(number.checked_rem(choices.len())?)
 }

@@ -17,7 +17,7 @@ use crate::{sys, thread_mode};
 pub(crate) const NOT_SIMULATED_CHECK: &str = "a call that is not simulated";
 
 /// The connection to the runner.
-pub(crate) static RUNNER: OnceLock<UnixStream> = OnceLock::new();
+pub(crate) static RUNNER_SOCKET: OnceLock<UnixStream> = OnceLock::new();
 
 /// Set when the seed fails. From then on, a thread that is unparked only writes its backtrace to
 /// [`BACKTRACE`], and signals [`BACKTRACE_READY`].
@@ -31,10 +31,10 @@ pub(crate) fn is_ending() -> bool {
 
 pub(crate) fn succeed() -> ! {
     thread_mode::leave();
-    report(None, String::new())
+    report_and_exit(None, String::new())
 }
 
-pub(crate) fn stuck(why: StuckReason) -> ! {
+pub(crate) fn fail_as_stuck(why: StuckReason) -> ! {
     let (check, message) = match why {
         StuckReason::Deadlock => ("deadlock", "all threads wait, and none has a timeout"),
         StuckReason::TimeLimit => {
@@ -45,17 +45,20 @@ pub(crate) fn stuck(why: StuckReason) -> ! {
     fail(check, message, true)
 }
 
-/// Ends the seed with a failure. `with_threads` adds a thread dump, and only the running thread may
-/// set it.
+/// Ends the seed with a failure. `with_threads` adds a thread dump; only the running thread may
+/// pass `true`.
 pub(crate) fn fail(check: &str, message: &str, with_threads: bool) -> ! {
     thread_mode::leave();
     IS_ENDING.store(true, SeqCst);
     let kernel_state = kernel::try_with(|kernel| {
         let time = seconds(kernel.now);
-        let thread = kernel.thread_name(kernel.running);
+        let thread = kernel.thread_name(kernel.running_thread);
         let at = format!("at {}, in {thread}: {message}", time.trim_start());
-        let waiting =
-            if with_threads && kernel.job.events > 0 { kernel.live.clone() } else { vec![] };
+        let waiting = if with_threads && kernel.job.max_events > 0 {
+            kernel.live_threads.clone()
+        } else {
+            vec![]
+        };
         (at, kernel.last_events(), waiting)
     });
     let (message, events, waiting) =
@@ -63,16 +66,16 @@ pub(crate) fn fail(check: &str, message: &str, with_threads: bool) -> ! {
     let mut details = if events.is_empty() { events } else { format!("last events:\n{events}") };
     if !waiting.is_empty() {
         details += "threads:\n";
-        details.extend(waiting.into_iter().map(describe));
+        details.extend(waiting.into_iter().map(describe_thread));
     }
-    report(Some((check.into(), message)), details)
+    report_and_exit(Some((check.into(), message)), details)
 }
 
-fn report(failure: Option<(String, String)>, details: String) -> ! {
+fn report_and_exit(failure: Option<(String, String)>, details: String) -> ! {
     let take = |kernel: &mut Kernel| (std::mem::take(&mut kernel.outcome), kernel.now);
-    let (outcome, nanos) = kernel::try_with(take).unwrap_or_default();
-    let text = SeedOutcome { nanos, failure, details, ..outcome }.encode();
-    if let Some(mut runner) = RUNNER.get() {
+    let (outcome, virtual_nanos) = kernel::try_with(take).unwrap_or_default();
+    let text = SeedOutcome { virtual_nanos, failure, details, ..outcome }.encode();
+    if let Some(mut runner) = RUNNER_SOCKET.get() {
         // If this fails, the runner has ended.
         let _ = runner.write_all(text.as_bytes());
     }
@@ -80,7 +83,7 @@ fn report(failure: Option<(String, String)>, details: String) -> ! {
 }
 
 /// Returns a line that says what a thread waits for, and where.
-fn describe(id: ThreadId) -> String {
+fn describe_thread(id: ThreadId) -> String {
     let (state, park_futex) = kernel::with(|kernel| {
         let thread = &kernel.threads[id];
         let what = match thread.wait {
@@ -92,13 +95,13 @@ fn describe(id: ThreadId) -> String {
             Wait::Idle(_) | Wait::Messages(_) => "waits for the other threads".to_owned(),
         };
         let paused = kernel.processes[thread.process].is_paused(kernel.now);
-        let until = match thread.until {
+        let until = match thread.deadline {
             _ if paused => ", and is paused".to_owned(),
             time if time == NEVER || time <= kernel.now => String::new(),
             time => format!(" until {}", seconds(time).trim_start()),
         };
         let state = format!("{} {what}{until}", kernel.thread_name(id));
-        let park_futex = if id == kernel.running { None } else { Some(thread.park_futex) };
+        let park_futex = if id == kernel.running_thread { None } else { Some(thread.park_futex) };
         (state, park_futex)
     });
     let Some(park_futex) = park_futex else { return format!("  {state}\n{}", short_backtrace()) };
@@ -119,9 +122,9 @@ pub(crate) fn dump_backtrace_if_ending() {
     }
 }
 
-/// Returns the innermost and the outermost frames of this thread that are in the program's own
-/// files, each with the function that it has called. Without debug information, the result is
-/// empty.
+/// Returns this thread's backtrace, reduced to the frames in the program's own files. Each line
+/// names the function that the frame has called. A long list keeps only its innermost and outermost
+/// frames. Without debug information, the result is empty.
 fn short_backtrace() -> String {
     const LIBRARY_PATHS: [&str; 4] = ["/rustc/", "/registry/src/", "/sysdeps/", "nptl/"];
     let trace = Backtrace::force_capture().to_string();

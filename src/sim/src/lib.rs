@@ -36,7 +36,7 @@
 //! `mio` wait, read clocks, get random bytes and use sockets. Outside a simulation they call the
 //! real functions. Inside, one thread runs at a time. It may be preempted when it reads a clock,
 //! wakes another thread or sends, and time jumps ahead when all threads wait. Each seed runs in a
-//! new process of the system, which is forked from a second copy of the test program.
+//! new OS process, which is forked from a second copy of the test program.
 //!
 //! Each run begins with a self-test, which fails if `std` no longer calls these functions. One seed
 //! in 50 runs twice, and a difference is a failure.
@@ -44,11 +44,12 @@
 //! # Limits
 //!
 //! * It needs Linux with glibc, and is tested on x86-64 only. On other systems the crate is empty.
-//! * A seed belongs to one binary. After a change of the code, it may give another run. To keep a
-//!   bug in the tests, cause its faults by hand.
-//! * The code of a test before [`check`] runs again in each copy of the test program, and what it
-//!   creates there is never dropped. It is not simulated: a `HashMap` from there has another order
-//!   in each run, and the replays do not notice that. So create everything inside the scenario.
+//! * A seed belongs to one binary. After a change of the code, it may give another run. For a
+//!   lasting regression test, cause the bug's faults by hand.
+//! * The code that precedes [`check`] in a test runs again in each copy of the test program, and
+//!   what it creates there is never dropped. That code is not simulated: a `HashMap` that it
+//!   creates has another order in each run, and the replays do not notice that. So create
+//!   everything inside the scenario.
 //! * Simulated processes share the program's statics and memory. Share state between them through
 //!   `std::sync::Mutex` or atomics, and do not wait while you hold that lock: a killed process
 //!   never releases it, and a paused process keeps it. A killed thread that waited on a shared

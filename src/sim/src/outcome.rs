@@ -8,16 +8,16 @@ pub(crate) struct Job {
     /// An index into the scenarios. The index after the last scenario selects the self-test.
     pub(crate) scenario: usize,
     pub(crate) seed: u64,
-    /// If there is a list, only these faults happen.
+    /// The names of the only faults that may happen. `None` allows all faults.
     pub(crate) faults: Option<Vec<String>>,
-    /// How many events a failure reports. With 0, it does not report on the threads either.
-    pub(crate) events: usize,
+    /// How many events a failure reports. 0 also turns off the thread dump.
+    pub(crate) max_events: usize,
 }
 
 impl Job {
     pub(crate) fn encode(&self) -> String {
         let faults = self.faults.as_ref().map_or_else(|| "*".into(), |faults| faults.join(","));
-        format!("{} {} {} {faults}\n", self.scenario, self.seed, self.events)
+        format!("{} {} {} {faults}\n", self.scenario, self.seed, self.max_events)
     }
 
     pub(crate) fn decode(line: &str) -> Option<Self> {
@@ -25,7 +25,7 @@ impl Job {
         Some(Self {
             scenario: fields.next()?.parse().ok()?,
             seed: fields.next()?.parse().ok()?,
-            events: fields.next()?.parse().ok()?,
+            max_events: fields.next()?.parse().ok()?,
             faults: Some(fields.next()?).filter(|faults| *faults != "*").map(split_faults),
         })
     }
@@ -37,13 +37,13 @@ pub(crate) fn split_faults(list: &str) -> Vec<String> {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeedOutcome {
-    /// A hash of each switch with its time, and of the messages.
+    /// A hash of the thread switches, their times, and the messages.
     pub(crate) digest: u64,
-    pub(crate) nanos: u64,
+    pub(crate) virtual_nanos: u64,
     pub(crate) switches: u64,
     /// The name and the description of each fault that has happened.
     pub(crate) faults: Vec<(String, String)>,
-    /// For each `sometimes`, whether it was true.
+    /// For each `Sim::sometimes` check, whether its condition was ever true.
     pub(crate) reached: BTreeMap<String, bool>,
     /// The check that has failed, and the message.
     pub(crate) failure: Option<(String, String)>,
@@ -52,7 +52,7 @@ pub(crate) struct SeedOutcome {
 }
 
 /// Returns a record: one line, whose fields may contain anything but control characters 0 to 2.
-pub(crate) fn record(fields: &[&str]) -> String {
+pub(crate) fn encode_record(fields: &[&str]) -> String {
     let escape = |field: &&str| field.replace(['\x01', '\x02'], "\u{fffd}").replace('\n', "\x02");
     fields.iter().map(escape).collect::<Vec<_>>().join("\x01") + "\n"
 }
@@ -61,18 +61,18 @@ impl SeedOutcome {
     pub(crate) fn encode(&self) -> String {
         let mut text = String::new();
         for (name, what) in &self.faults {
-            text += &record(&["fault", name, what]);
+            text += &encode_record(&["fault", name, what]);
         }
         for (name, is_reached) in &self.reached {
-            text += &record(&["sometimes", name, &is_reached.to_string()]);
+            text += &encode_record(&["sometimes", name, &is_reached.to_string()]);
         }
         if let Some((check, message)) = &self.failure {
-            text += &record(&["failure", check, message, &self.details]);
+            text += &encode_record(&["failure", check, message, &self.details]);
         }
         let digest = self.digest.to_string();
-        let nanos = self.nanos.to_string();
+        let virtual_nanos = self.virtual_nanos.to_string();
         let switches = self.switches.to_string();
-        text + &record(&["counts", &digest, &nanos, &switches])
+        text + &encode_record(&["counts", &digest, &virtual_nanos, &switches])
     }
 
     /// Reads records, until the worker reports the end of the seed's process.
@@ -88,9 +88,9 @@ impl SeedOutcome {
                     outcome.failure = Some((check.into(), message.into()));
                     outcome.details = details.into();
                 }
-                ["counts", digest, nanos, switches] => {
+                ["counts", digest, virtual_nanos, switches] => {
                     outcome.digest = digest.parse().unwrap_or(0);
-                    outcome.nanos = nanos.parse().unwrap_or(0);
+                    outcome.virtual_nanos = virtual_nanos.parse().unwrap_or(0);
                     outcome.switches = switches.parse().unwrap_or(0);
                     is_complete = true;
                 }

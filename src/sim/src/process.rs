@@ -36,11 +36,11 @@ impl Process {
     pub(crate) fn start(name: &str, main: MainFunction) -> Self {
         let process = Self::add(name, true);
         locked(&MAIN_FUNCTIONS).insert(process.0, main);
-        process.run();
+        process.spawn_main();
         process
     }
 
-    pub(crate) fn target(kernel: &Kernel, id: ProcessId) -> Option<Self> {
+    pub(crate) fn if_under_test(kernel: &Kernel, id: ProcessId) -> Option<Self> {
         if kernel.processes[id].is_under_test { Some(Self(id)) } else { None }
     }
 
@@ -48,33 +48,33 @@ impl Process {
         locked(&MAIN_FUNCTIONS).keys().copied().map(Self).collect()
     }
 
-    fn run(self) {
+    fn spawn_main(self) {
         let Some(main) = locked(&MAIN_FUNCTIONS).get(&self.0).cloned() else { return };
         kernel::with(|kernel| {
             let it = &mut kernel.processes[self.0];
             it.is_killed = false;
             it.has_ended = false;
-            it.starts += 1;
+            it.start_count += 1;
             it.resume(kernel.now);
         });
         self.inspect(|| {
             thread::spawn(move || {
-                kernel::with(|kernel| kernel.thread().name = Some(String::new()));
+                kernel::with(|kernel| kernel.current_thread().name = Some(String::new()));
                 main();
-                self.change(|it| it.has_ended = true);
+                self.with_state(|it| it.has_ended = true);
             })
         });
     }
 
-    fn change<T>(self, change: impl FnOnce(&mut kernel::ProcessState) -> T) -> T {
+    fn with_state<T>(self, change: impl FnOnce(&mut kernel::ProcessState) -> T) -> T {
         kernel::with(|kernel| change(&mut kernel.processes[self.0]))
     }
 
     /// Causes a fault, and records it as an event.
-    fn fault(self, what: fmt::Arguments<'_>, cause: impl FnOnce(&mut Kernel)) {
+    fn inject_fault(self, what: fmt::Arguments<'_>, cause: impl FnOnce(&mut Kernel)) {
         let event = format!("{self} {what}");
         kernel::with(|kernel| {
-            kernel.event(event);
+            kernel.record_event(event);
             cause(kernel);
         });
     }
@@ -82,21 +82,21 @@ impl Process {
     /// Returns how often the process was started. The threads and sockets of an earlier start are
     /// dead.
     pub fn starts(self) -> u32 {
-        self.change(|it| it.starts)
+        self.with_state(|it| it.start_count)
     }
 
     /// Whether the process was killed, and not started again.
     pub fn is_killed(self) -> bool {
-        self.change(|it| it.is_killed)
+        self.with_state(|it| it.is_killed)
     }
 
-    /// Whether its function has returned since its last start.
+    /// Whether the process's `main` has returned since the last start.
     pub fn has_ended(self) -> bool {
-        self.change(|it| it.has_ended)
+        self.with_state(|it| it.has_ended)
     }
 
-    /// Returns for how long it has been paused so far, in true time. A check of a deadline has to
-    /// allow for that.
+    /// Returns how long the process has been paused in total, in true time. A check of a deadline
+    /// has to allow for that time.
     pub fn time_paused(self) -> Duration {
         Duration::from_nanos(kernel::with(|kernel| {
             kernel.processes[self.0].time_paused(kernel.now)
@@ -112,15 +112,16 @@ impl Process {
     /// Stops all threads for `duration`, as `SIGSTOP` or a long garbage collection does. The clocks
     /// keep running, and the sockets stay open.
     pub fn pause(self, duration: Duration) {
-        self.fault(format_args!("is paused for {duration:?}"), |kernel| {
+        self.inject_fault(format_args!("is paused for {duration:?}"), |kernel| {
             kernel.processes[self.0].pause(nanos(duration), kernel.now);
         });
         threads::yield_now();
     }
 
-    /// Pauses the process in the middle of its work, after this many calls.
+    /// Pauses the process in the middle of its work, after it has made `calls` more simulated
+    /// calls.
     pub(crate) fn pause_after(self, calls: u32, duration: Duration) {
-        self.change(|it| it.planned_pause = Some((calls, nanos(duration))));
+        self.with_state(|it| it.planned_pause = Some((calls, nanos(duration))));
     }
 
     /// Ends all threads, as `SIGKILL` does, and closes the sockets. No destructor runs.
@@ -132,12 +133,12 @@ impl Process {
     /// If a thread of this process calls it.
     #[track_caller]
     pub fn kill(self) {
-        let is_own = kernel::with(|kernel| kernel.thread().process == self.0);
+        let is_own = kernel::with(|kernel| kernel.current_thread().process == self.0);
         assert!(!is_own, "a process cannot kill itself");
         while kernel::with(|kernel| kernel.stop_threads(self.0)) {
             threads::yield_now();
         }
-        self.fault(format_args!("is killed"), |kernel| {
+        self.inject_fault(format_args!("is killed"), |kernel| {
             kernel.processes[self.0].is_killed = true;
             kernel.close_all(self.0);
         });
@@ -152,12 +153,12 @@ impl Process {
         if !self.is_killed() {
             self.kill();
         }
-        self.fault(format_args!("starts again"), |_| {});
-        self.run();
+        self.inject_fault(format_args!("starts again"), |_| {});
+        self.spawn_main();
     }
 
-    /// Makes its network silent in both directions. As with TCP, a connection that outlasts this
-    /// loses nothing. New connections get no answer.
+    /// Holds back the process's traffic in both directions. As with TCP, a connection that outlasts
+    /// the partition loses nothing. New connections get no answer.
     pub fn partition(self, duration: Duration) {
         self.hold(Direction::ToServer, duration);
         self.hold(Direction::ToClient, duration);
@@ -166,65 +167,69 @@ impl Process {
     /// Holds back what the process sends (`ToServer`) or receives (`ToClient`), including the bytes
     /// in transit. They arrive afterwards, even if the sender has closed the connection.
     pub fn hold(self, direction: Direction, duration: Duration) {
-        self.fault(format_args!("has {direction:?} held for {duration:?}"), |kernel| {
-            let until = kernel.after(duration);
-            let flow = self.flow(kernel, direction);
+        self.inject_fault(format_args!("has {direction:?} held for {duration:?}"), |kernel| {
+            let until = kernel.deadline_after(duration);
+            let flow = self.flow_faults_mut(kernel, direction);
             flow.held_until = flow.held_until.max(until);
         });
     }
 
     /// Adds `delay` to each message in one direction, for `duration`.
     pub fn delay(self, direction: Direction, delay: Duration, duration: Duration) {
-        self.fault(format_args!("has {direction:?} {delay:?} late for {duration:?}"), |kernel| {
-            let until = kernel.after(duration);
-            let flow = self.flow(kernel, direction);
-            flow.delay = nanos(delay);
-            flow.delayed_until = until;
-        });
+        self.inject_fault(
+            format_args!("has {direction:?} {delay:?} late for {duration:?}"),
+            |kernel| {
+                let until = kernel.deadline_after(duration);
+                let flow = self.flow_faults_mut(kernel, direction);
+                flow.delay = nanos(delay);
+                flow.delayed_until = until;
+            },
+        );
     }
 
-    fn flow(self, kernel: &mut Kernel, direction: Direction) -> &mut FlowFaults {
-        let link = &mut kernel.processes[self.0].link;
+    fn flow_faults_mut(self, kernel: &mut Kernel, direction: Direction) -> &mut FlowFaults {
+        let link = &mut kernel.processes[self.0].link_faults;
         match direction {
             Direction::ToServer => &mut link.outgoing,
             Direction::ToClient => &mut link.incoming,
         }
     }
 
-    /// Makes its present connections silent. New connections work, so a request can reach a server
-    /// after the client has moved on.
+    /// Holds back all traffic on the process's existing connections. New connections work, so a
+    /// request can reach a server after the client has moved on.
     pub fn stall(self, duration: Duration) {
-        self.fault(format_args!("has its connections stalled for {duration:?}"), |kernel| {
-            kernel.stall(self.0, kernel.after(duration));
+        self.inject_fault(format_args!("has its connections stalled for {duration:?}"), |kernel| {
+            kernel.stall(self.0, kernel.deadline_after(duration));
         });
     }
 
-    /// Breaks its connections. The bytes in transit are lost.
+    /// Resets the process's connections. The bytes in transit are lost.
     pub fn cut(self) {
-        self.fault(format_args!("loses its connections"), |kernel| kernel.cut(self.0, true));
+        self.inject_fault(format_args!("loses its connections"), |kernel| kernel.cut(self.0, true));
     }
 
-    /// Breaks its connections. What it has sent still arrives, but it gets no reply.
+    /// Resets the process's connections. What it has sent still arrives, but it gets no reply.
     pub fn lose_replies(self) {
         let what = format_args!("loses its connections and the replies");
-        self.fault(what, |kernel| kernel.cut(self.0, false));
+        self.inject_fault(what, |kernel| kernel.cut(self.0, false));
     }
 
-    /// Lets its clocks run `rate` times as fast as the true time, from 0.01 to 100.
+    /// Makes the process's clocks run `rate` times as fast as the true time, from 0.01 to 100.
     ///
     /// # Panics
     /// If the rate is outside that range.
     #[track_caller]
     pub fn set_clock_rate(self, rate: f64) {
         assert!((0.01..=100.0).contains(&rate), "a clock's rate must be 0.01 to 100, not {rate}");
-        self.fault(format_args!("has clocks with the rate {rate}"), |kernel| {
+        self.inject_fault(format_args!("has clocks with the rate {rate}"), |kernel| {
             kernel.set_clock_rate(self.0, (rate * TRUE_RATE as f64).round() as u64);
         });
     }
 
-    /// Sets its wall clock forward by `millis`, or back. `Instant` is not affected.
+    /// Sets the process's wall clock forward by `millis`, or back if `millis` is negative.
+    /// `Instant` is not affected.
     pub fn step_wall_clock(self, millis: i64) {
-        self.fault(format_args!("has its wall clock moved by {millis} ms"), |kernel| {
+        self.inject_fault(format_args!("has its wall clock moved by {millis} ms"), |kernel| {
             let offset = &mut kernel.processes[self.0].clock.wall_offset;
             *offset = offset.saturating_add(millis.saturating_mul(1_000_000));
         });
@@ -233,7 +238,7 @@ impl Process {
 
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.change(|it| it.name.clone()))
+        f.pad(&self.with_state(|it| it.name.clone()))
     }
 }
 

@@ -61,7 +61,7 @@ impl Sim {
     /// Starts an ensemble, which lasts as long as the seed. The simulation overrides the builder's
     /// seed.
     ///
-    /// Call the methods that change it only from the scenario's threads: they use the caller's
+    /// Change the ensemble only from the scenario's threads, because its methods use the caller's
     /// clock.
     ///
     /// # Panics
@@ -79,15 +79,15 @@ impl Sim {
         }
     }
 
-    /// Starts a process that runs `main`, and does so again at each restart. The threads that it
-    /// spawns and the sockets that it opens belong to it. They keep running if `main` returns.
+    /// Starts a process that runs `main`, now and at each restart. The process owns the threads
+    /// that it spawns and the sockets that it opens. Its threads keep running if `main` returns.
     pub fn process(self, name: &str, main: impl Fn() + Send + Sync + 'static) -> Process {
         Process::start(name, Arc::new(main))
     }
 
     /// Returns the process of the calling thread, or `None` for a thread of the scenario.
     pub fn current_process(self) -> Option<Process> {
-        kernel::with(|kernel| Process::target(kernel, kernel.owner()))
+        kernel::with(|kernel| Process::if_under_test(kernel, kernel.acting_process()))
     }
 
     /// Returns the true time since the start. An `Instant` shows the clock of its process.
@@ -109,12 +109,12 @@ impl Sim {
     #[track_caller]
     pub fn random(self, range: RangeInclusive<u64>) -> u64 {
         assert!(!range.is_empty(), "nothing to choose from");
-        kernel::with(|kernel| kernel.thread().random.u64(range))
+        kernel::with(|kernel| kernel.current_thread().random.u64(range))
     }
 
     /// Returns true with a probability from 0 to 1.
     pub fn chance(self, probability: f64) -> bool {
-        kernel::with(|kernel| kernel.thread().random.f64()) < probability
+        kernel::with(|kernel| kernel.current_thread().random.f64()) < probability
     }
 
     /// Returns one of the `choices`.
@@ -127,8 +127,9 @@ impl Sim {
         choices[self.random(0..=choices.len() as u64 - 1) as usize].clone()
     }
 
-    /// Returns a time in which each order of magnitude is equally likely. So a range from 1 ms to 1
-    /// min yields many short times and a few long times. Times below 1 ms count as one order.
+    /// Returns a random duration from `range`. Each order of magnitude is equally likely. So a
+    /// range from 1 ms to 1 min yields many short times and a few long times. Times below 1 ms
+    /// count as one order.
     ///
     /// # Panics
     /// If the range is empty.
@@ -147,11 +148,12 @@ impl Sim {
     // ---- faults ----
 
     /// Ends all faults of the processes, the network and the ensembles' members. It restarts what
-    /// was killed or stopped. Clocks get their true rate back, but keep the error that they have.
+    /// was killed or stopped. Clocks get their true rate back, but keep their offset from the true
+    /// time.
     pub fn heal(self) {
         threads::atomically(None, || {
             kernel::with(|kernel| {
-                kernel.event("all faults end".to_owned());
+                kernel.record_event("all faults end".to_owned());
                 kernel.heal_network();
                 for id in 0..kernel.processes.len() {
                     kernel.processes[id].resume(kernel.now);
@@ -169,10 +171,11 @@ impl Sim {
         });
     }
 
-    /// Announces a fault of your own. Cause it only if this returns true.
+    /// Registers a fault of your own. Cause the fault only if this method returns true.
     ///
     /// The fault is counted and reported like the faults of [`chaos`](Self::chaos), under its
-    /// `kind` and a number. After a failure, it is dropped if the same check fails without it.
+    /// `kind` and a number. After a failure, shrinking drops the fault if the same check fails
+    /// without it.
     #[must_use = "the fault may have been dropped"]
     pub fn fault(self, kind: &str, what: impl Display) -> bool {
         let what = what.to_string();
@@ -184,16 +187,16 @@ impl Sim {
     ///
     /// That message is usually still in transit, so a fault that follows at once hits it.
     pub fn wait_for_messages(self, count: u32, timeout: Duration) -> Option<Process> {
-        let until = kernel::with(|kernel| kernel.after(timeout));
+        let until = kernel::with(|kernel| kernel.deadline_after(timeout));
         let sender = threads::wait(Wait::Messages(count.max(1)), until)?;
-        kernel::with(|kernel| Process::target(kernel, sender))
+        kernel::with(|kernel| Process::if_under_test(kernel, sender))
     }
 
     // ---- checks ----
 
-    /// Fails the seed if `condition` is false when all threads wait, when time has jumped, or at
-    /// the end. It runs [atomically](Self::atomically). The condition is not checked while it is
-    /// blocked on a lock.
+    /// Fails the seed if `condition` is ever found false. The condition runs
+    /// [atomically](Self::atomically) whenever all threads wait, after each jump of time, and at
+    /// the end. While it is blocked on a lock, it is not checked.
     pub fn always<V: Verdict>(
         self,
         check: &str,
@@ -205,17 +208,18 @@ impl Sim {
         // Each invariant has its own thread, so that an invariant that waits for a lock does not
         // block the others.
         let watch = move || {
-            kernel::with(|kernel| kernel.thread().name = Some("always".into()));
+            kernel::with(|kernel| kernel.current_thread().name = Some("always".into()));
             loop {
-                threads::wait(kernel::with(|kernel| kernel.idle()), NEVER);
+                threads::wait(kernel::with(|kernel| kernel.idle_wait()), NEVER);
                 self.atomically(&*invariant);
             }
         };
         threads::atomically(Some(kernel::SCENARIO_PROCESS), || thread::spawn(watch));
     }
 
-    /// Waits until `condition` is true, and fails the seed if it is not after `timeout`. It is
-    /// called at least four times a second. It may wait, and its result then counts even if it is late.
+    /// Waits until `condition` is true, and fails the seed if it is still false after `timeout`.
+    /// The condition is called at least four times a second. It may block, and its result then
+    /// counts even if the timeout has passed.
     pub fn eventually<V: Verdict>(
         self,
         check: &str,
@@ -236,7 +240,7 @@ impl Sim {
     }
 
     /// Demands that `condition` is true in at least one call of at least one seed. It shows that
-    /// the scenario reaches a rare case. A call that is never made demands nothing.
+    /// the scenario reaches a rare case. If no seed reaches this call, the check does not fail.
     pub fn sometimes(self, check: &str, condition: bool) {
         kernel::with(|kernel| match kernel.outcome.reached.get_mut(check) {
             Some(is_reached) => *is_reached |= condition,

@@ -11,22 +11,22 @@ use crate::kernel::scheduler::{ThreadId, Wait};
 use crate::kernel::{self, Kernel, ProcessId};
 use crate::{sys, thread_mode};
 
-/// Counts calls and switches, so that the watchdog sees progress.
-pub(crate) static PROGRESS: AtomicU64 = AtomicU64::new(0);
+/// Counts simulated calls and thread switches, so that the watchdog sees progress.
+pub(crate) static PROGRESS_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// The first step of a new thread.
-pub(crate) fn begin(park_futex: &AtomicU32) {
+pub(crate) fn on_thread_start(park_futex: &AtomicU32) {
     wait_until_scheduled(park_futex);
     thread_mode::enter();
 }
 
 /// The last step of a thread, after the destructors of its thread-locals.
-pub(crate) fn end() {
+pub(crate) fn on_thread_exit() {
     kernel::with(|kernel| {
-        kernel.thread().has_ended = true;
-        kernel.remove_thread(kernel.running);
-        kernel.wake_all(Wait::Join(kernel.running));
-        kernel.exiting = Some(thread_mode::system_id());
+        kernel.current_thread().has_ended = true;
+        kernel.remove_thread(kernel.running_thread);
+        kernel.wake_all(Wait::Join(kernel.running_thread));
+        kernel.exiting_thread = Some(thread_mode::os_thread_id());
     });
     let next = choose_next();
     thread_mode::leave();
@@ -49,10 +49,10 @@ pub(crate) fn join(pthread: usize) {
 /// woken the thread, or `None` after the deadline.
 pub(crate) fn wait(what: Wait, until: Nanos) -> Option<ProcessId> {
     let own = kernel::with(|kernel| {
-        let id = kernel.running;
-        let thread = kernel.thread();
+        let id = kernel.running_thread;
+        let thread = kernel.current_thread();
         thread.wait = what;
-        thread.until = until;
+        thread.deadline = until;
         thread.woken_by = None;
         let park_futex = thread.park_futex;
         if thread.is_dying {
@@ -67,18 +67,18 @@ pub(crate) fn wait(what: Wait, until: Nanos) -> Option<ProcessId> {
         thread_mode::mark_running();
     }
     kernel::with(|kernel| {
-        kernel.thread().wait = Wait::Runnable;
-        kernel.thread().woken_by
+        kernel.current_thread().wait = Wait::Runnable;
+        kernel.current_thread().woken_by
     })
 }
 
-/// Accounts for a call, and may let other threads run.
+/// Counts a simulated call, and may let other threads run.
 pub(crate) fn preempt() {
-    PROGRESS.store(PROGRESS.load(Relaxed) + 1, Relaxed);
+    PROGRESS_COUNT.store(PROGRESS_COUNT.load(Relaxed) + 1, Relaxed);
     match kernel::with(Kernel::count_call) {
         Ok(None) => {}
         Ok(Some(until)) => _ = wait(Wait::Runnable, until),
-        Err(stuck) => ending::stuck(stuck),
+        Err(stuck) => ending::fail_as_stuck(stuck),
     }
 }
 
@@ -90,15 +90,16 @@ pub(crate) fn yield_now() {
 
 /// Does not return if the thread's process is being killed.
 pub(crate) fn stop_if_dying() {
-    if kernel::with(|kernel| kernel.thread().is_dying) {
+    if kernel::with(|kernel| kernel.current_thread().is_dying) {
         wait(Wait::Sleep, NEVER);
     }
 }
 
-/// Runs `act` at one instant, with the clock of `process`. It may still wait.
+/// Runs `act` at one instant, unless `act` waits. If `process` is given, `act` runs on behalf of
+/// that process, and reads its clock.
 pub(crate) fn atomically<T>(process: Option<ProcessId>, act: impl FnOnce() -> T) -> T {
     let (acted_for, was_atomic) = kernel::with(|kernel| {
-        let thread = kernel.thread();
+        let thread = kernel.current_thread();
         let before = (thread.acts_for, thread.is_atomic);
         if let Some(process) = process {
             thread.acts_for = process;
@@ -108,7 +109,7 @@ pub(crate) fn atomically<T>(process: Option<ProcessId>, act: impl FnOnce() -> T)
     });
     let result = act();
     kernel::with(|kernel| {
-        let thread = kernel.thread();
+        let thread = kernel.current_thread();
         thread.acts_for = acted_for;
         thread.is_atomic = was_atomic;
     });
@@ -116,17 +117,17 @@ pub(crate) fn atomically<T>(process: Option<ProcessId>, act: impl FnOnce() -> T)
 }
 
 fn choose_next() -> &'static AtomicU32 {
-    PROGRESS.store(PROGRESS.load(Relaxed) + 1, Relaxed);
+    PROGRESS_COUNT.store(PROGRESS_COUNT.load(Relaxed) + 1, Relaxed);
     let next = kernel::with(|kernel| kernel.choose_next().map(|id| kernel.threads[id].park_futex));
-    next.unwrap_or_else(|stuck| ending::stuck(stuck))
+    next.unwrap_or_else(|stuck| ending::fail_as_stuck(stuck))
 }
 
 fn wait_until_scheduled(park_futex: &AtomicU32) {
     sys::park(park_futex);
     ending::dump_backtrace_if_ending();
-    // Wait for the last thread to exit. A new thread may reuse its stack, and whether it does must
-    // not depend on timing.
-    if let Some(exiting) = kernel::with(|kernel| kernel.exiting.take()) {
-        sys::await_exit(exiting);
+    // If a thread has just ended, wait until its OS thread exits. A new thread may reuse that
+    // stack, and the reuse must not depend on timing.
+    if let Some(exiting_thread) = kernel::with(|kernel| kernel.exiting_thread.take()) {
+        sys::await_exit(exiting_thread);
     }
 }

@@ -8,7 +8,8 @@ pub(crate) type Nanos = u64;
 pub(crate) const NEVER: Nanos = Nanos::MAX;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
-/// Far from zero, so that a program can subtract from an `Instant`.
+/// The first reading of the monotonic clock. It is far from zero, so that a program can subtract
+/// from an `Instant`.
 const MONOTONIC_START: Nanos = 10_000_000 * SECOND;
 /// 2030-01-01, 00:00 UTC.
 pub(crate) const WALL_START: Nanos = 1_893_456_000 * SECOND;
@@ -32,9 +33,9 @@ pub(crate) enum ClockKind {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     /// The true time at which the rate was set.
-    since: Nanos,
-    /// The time that had elapsed on this clock at `since`.
-    elapsed_before: Nanos,
+    rate_set_at: Nanos,
+    /// The time that had elapsed on this clock at `rate_set_at`.
+    elapsed_when_rate_set: Nanos,
     rate: u64,
     /// By how much the wall clock was set forward, in nanoseconds.
     pub(crate) wall_offset: i64,
@@ -42,13 +43,17 @@ pub(crate) struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { since: 0, elapsed_before: 0, rate: TRUE_RATE, wall_offset: 0 }
+        Self { rate_set_at: 0, elapsed_when_rate_set: 0, rate: TRUE_RATE, wall_offset: 0 }
     }
 }
 
 impl Clock {
     fn elapsed(&self, now: Nanos) -> Nanos {
-        self.elapsed_before.saturating_add(scale(now - self.since, self.rate, TRUE_RATE))
+        self.elapsed_when_rate_set.saturating_add(scale(
+            now - self.rate_set_at,
+            self.rate,
+            TRUE_RATE,
+        ))
     }
 
     pub(crate) fn read(&self, clock_kind: ClockKind, now: Nanos) -> Nanos {
@@ -60,7 +65,7 @@ impl Clock {
     }
 
     /// Returns the true time at which at least `time` has elapsed on this clock since `now`.
-    pub(crate) fn after(&self, time: Nanos, now: Nanos) -> Nanos {
+    pub(crate) fn deadline_after(&self, time: Nanos, now: Nanos) -> Nanos {
         let rounding = if self.rate == TRUE_RATE || time == 0 { 0 } else { 2 };
         now.saturating_add(scale(time.saturating_add(rounding), TRUE_RATE, self.rate))
     }
@@ -73,11 +78,12 @@ impl Clock {
         deadlines: impl Iterator<Item = &'a mut Nanos>,
     ) {
         let old = *self;
-        self.since = now;
-        self.elapsed_before = old.elapsed(now);
+        self.rate_set_at = now;
+        self.elapsed_when_rate_set = old.elapsed(now);
         self.rate = rate;
         for deadline in deadlines.filter(|at| (now + 1..NEVER).contains(at) && rate != old.rate) {
-            *deadline = self.after(old.elapsed(*deadline) - self.elapsed_before, now);
+            *deadline =
+                self.deadline_after(old.elapsed(*deadline) - self.elapsed_when_rate_set, now);
         }
     }
 }

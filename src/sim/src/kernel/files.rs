@@ -23,15 +23,16 @@ pub(crate) struct Interest {
     fd: Fd,
     events: i32,
     data: u64,
-    /// Whether the file has changed since it was last reported.
+    /// Whether the file has changed since `epoll_wait` last checked it.
     has_edge: bool,
 }
 
 pub(crate) struct Descriptor {
     pub(super) file: File,
     pub(super) owner: ProcessId,
-    /// The reference count. `dup` returns the same descriptor and increments it. 0 means closed.
-    pub(crate) handles: u32,
+    /// The reference count. `dup` increments the count, and returns the same descriptor. 0 means
+    /// closed.
+    pub(crate) ref_count: u32,
     pub(crate) is_nonblocking: bool,
     pub(crate) read_timeout: Nanos,
     pub(crate) write_timeout: Nanos,
@@ -42,8 +43,8 @@ impl Kernel {
     pub(crate) fn open(&mut self, file: File, is_nonblocking: bool) -> Fd {
         self.files.push(Descriptor {
             file,
-            owner: self.owner(),
-            handles: 1,
+            owner: self.acting_process(),
+            ref_count: 1,
             is_nonblocking,
             read_timeout: NEVER,
             write_timeout: NEVER,
@@ -53,26 +54,26 @@ impl Kernel {
     }
 
     /// Returns a descriptor, even if it is closed.
-    pub(super) fn entry(&mut self, fd: Fd) -> &mut Descriptor {
+    pub(super) fn any_descriptor(&mut self, fd: Fd) -> &mut Descriptor {
         &mut self.files[(fd - FIRST_FD) as usize]
     }
 
     /// Returns a descriptor that is open.
     pub(crate) fn descriptor(&mut self, fd: Fd) -> Result<&mut Descriptor> {
         let index = usize::try_from(fd.saturating_sub(FIRST_FD)).map_err(|_| EBADF)?;
-        self.files.get_mut(index).filter(|descriptor| descriptor.handles > 0).ok_or(EBADF)
+        self.files.get_mut(index).filter(|descriptor| descriptor.ref_count > 0).ok_or(EBADF)
     }
 
     /// Returns the open descriptors of a process.
     pub(super) fn descriptors_of(&self, process: ProcessId) -> Vec<Fd> {
         let all = (FIRST_FD..).zip(&self.files);
-        all.filter(|(_, it)| it.owner == process && it.handles > 0).map(|(fd, _)| fd).collect()
+        all.filter(|(_, it)| it.owner == process && it.ref_count > 0).map(|(fd, _)| fd).collect()
     }
 
     pub(crate) fn close(&mut self, fd: Fd) -> Result<()> {
         let descriptor = self.descriptor(fd)?;
-        descriptor.handles -= 1;
-        if descriptor.handles == 0 {
+        descriptor.ref_count -= 1;
+        if descriptor.ref_count == 0 {
             for epoll in std::mem::take(&mut descriptor.epolls) {
                 if let Ok(interests) = self.interests(epoll) {
                     interests.retain(|interest| interest.fd != fd);
@@ -127,8 +128,8 @@ impl Kernel {
     pub(super) fn notify(&mut self, fd: Fd) {
         self.wake_all(Wait::File(fd));
         self.wake_all(Wait::AnyFile);
-        for at in 0..self.entry(fd).epolls.len() {
-            let epoll = self.entry(fd).epolls[at];
+        for at in 0..self.any_descriptor(fd).epolls.len() {
+            let epoll = self.any_descriptor(fd).epolls[at];
             for interest in self.interests(epoll).into_iter().flatten() {
                 interest.has_edge |= interest.fd == fd;
             }
@@ -148,7 +149,7 @@ impl Kernel {
             return Err(EEXIST);
         }
         self.interests(epoll)?.push(Interest { fd, events, data, has_edge: true });
-        self.entry(fd).epolls.push(epoll);
+        self.any_descriptor(fd).epolls.push(epoll);
         self.wake_all(Wait::File(epoll));
         Ok(())
     }

@@ -22,7 +22,7 @@ use crate::outcome::{Job, SeedOutcome};
 
 const MAX_EVENTS: usize = 50_000;
 
-/// Only the running thread locks it, so nobody ever waits for it.
+/// The kernel of this seed. Only the running thread takes the lock, so nobody waits for it.
 static KERNEL: Mutex<Option<Kernel>> = Mutex::new(None);
 
 pub(crate) fn install(kernel: Kernel) {
@@ -31,7 +31,7 @@ pub(crate) fn install(kernel: Kernel) {
     }
 }
 
-/// Returns `None` outside a simulation, and if the kernel is in use.
+/// Calls `act` with the kernel. Returns `None` if there is no simulation or the kernel is locked.
 pub(crate) fn try_with<T>(act: impl FnOnce(&mut Kernel) -> T) -> Option<T> {
     match KERNEL.try_lock() {
         Ok(mut kernel) => kernel.as_mut().map(act),
@@ -55,18 +55,18 @@ pub(crate) struct ProcessState {
     pub(crate) name: String,
     /// Whether the process belongs to the program under test, and not to the scenario or a server.
     pub(crate) is_under_test: bool,
-    /// How often it was started.
-    pub(crate) starts: u32,
+    /// How often the process was started.
+    pub(crate) start_count: u32,
     pub(crate) is_killed: bool,
-    /// Whether its function has returned.
+    /// Whether the process's main function has returned.
     pub(crate) has_ended: bool,
     paused_until: Nanos,
     /// The total length of the process's pauses, up to `paused_until`.
-    paused_for: Nanos,
+    total_pause_time: Nanos,
     /// A pending pause: the number of preemption points before it begins, and its length.
     pub(crate) planned_pause: Option<(u32, Nanos)>,
     pub(crate) clock: Clock,
-    pub(crate) link: LinkFaults,
+    pub(crate) link_faults: LinkFaults,
 }
 
 impl ProcessState {
@@ -79,18 +79,18 @@ impl ProcessState {
     }
 
     pub(crate) fn time_paused(&self, now: Nanos) -> Nanos {
-        self.paused_for - self.paused_until.saturating_sub(now)
+        self.total_pause_time - self.paused_until.saturating_sub(now)
     }
 
     /// Pauses the process for `time`. Never shortens a pause in progress.
     pub(crate) fn pause(&mut self, time: Nanos, now: Nanos) {
         let until = now.saturating_add(time).max(self.paused_until);
-        self.paused_for = self.time_paused(now) + (until - now);
+        self.total_pause_time = self.time_paused(now) + (until - now);
         self.paused_until = until;
     }
 
     pub(crate) fn resume(&mut self, now: Nanos) {
-        self.paused_for = self.time_paused(now);
+        self.total_pause_time = self.time_paused(now);
         self.paused_until = 0;
         self.planned_pause = None;
     }
@@ -100,7 +100,7 @@ struct LogEntry {
     time: Nanos,
     thread: ThreadId,
     text: String,
-    /// Whether it was logged at the level `debug`, as the server's requests are.
+    /// Whether the entry was logged at the level `debug`, as the server's requests are.
     is_debug: bool,
 }
 
@@ -110,21 +110,21 @@ pub(crate) struct Kernel {
     pub(crate) time_limit: Nanos,
     pub(crate) processes: Vec<ProcessState>,
     pub(crate) threads: Vec<Thread>,
-    pub(crate) running: ThreadId,
+    pub(crate) running_thread: ThreadId,
     /// The threads that have neither ended nor been killed.
-    pub(crate) live: Vec<ThreadId>,
+    pub(crate) live_threads: Vec<ThreadId>,
     /// The OS thread id of a thread that has ended in the simulation, but may not have exited yet.
-    pub(crate) exiting: Option<i32>,
+    pub(crate) exiting_thread: Option<i32>,
     scheduler: Scheduler,
     files: Vec<Descriptor>,
     /// The sockets that have incoming segments in flight.
-    in_flight: Vec<Fd>,
-    network: Rng,
+    receiving_sockets: Vec<Fd>,
+    network_rng: Rng,
     max_latency: Nanos,
     last_port: u16,
     events: VecDeque<LogEntry>,
     /// What was printed after the last complete line.
-    line: String,
+    partial_line: String,
     /// How many faults of each kind were offered.
     fault_counts: BTreeMap<String, u32>,
     pub(crate) outcome: SeedOutcome,
@@ -137,64 +137,64 @@ impl Kernel {
         // choices.
         let mut seeds = Rng::with_seed(mix(job.seed));
         let scheduler = Scheduler::new(seeds.fork());
-        let mut network = seeds.fork();
-        let max_latency = network.choice([200, 1_000, 4_000, 20_000]).unwrap_or(200) * 1_000;
+        let mut network_rng = seeds.fork();
+        let max_latency = network_rng.choice([200, 1_000, 4_000, 20_000]).unwrap_or(200) * 1_000;
         Self {
             job,
             now: 0,
             time_limit: 3600 * SECOND,
             processes: vec![ProcessState::new("scenario", false)],
             threads: vec![Thread::new(SCENARIO_PROCESS, seeds.fork())],
-            running: 0,
-            live: vec![0],
-            exiting: None,
+            running_thread: 0,
+            live_threads: vec![0],
+            exiting_thread: None,
             scheduler,
             files: Vec::new(),
-            in_flight: Vec::new(),
-            network,
+            receiving_sockets: Vec::new(),
+            network_rng,
             max_latency,
             last_port: 10_000,
             events: VecDeque::new(),
-            line: String::new(),
+            partial_line: String::new(),
             fault_counts: BTreeMap::new(),
             outcome: SeedOutcome::default(),
         }
     }
 
-    pub(crate) fn thread(&mut self) -> &mut Thread {
-        &mut self.threads[self.running]
+    pub(crate) fn current_thread(&mut self) -> &mut Thread {
+        &mut self.threads[self.running_thread]
     }
 
     /// Returns the process whose clock the running thread reads, and which owns the threads and
     /// files that the running thread creates.
-    pub(crate) fn owner(&self) -> ProcessId {
-        self.threads[self.running].acts_for
+    pub(crate) fn acting_process(&self) -> ProcessId {
+        self.threads[self.running_thread].acts_for
     }
 
-    pub(crate) fn after(&self, time: Duration) -> Nanos {
+    pub(crate) fn deadline_after(&self, time: Duration) -> Nanos {
         self.now.saturating_add(clock::nanos(time))
     }
 
     pub(crate) fn set_clock_rate(&mut self, process: ProcessId, rate: u64) {
         let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
-        let deadlines = threads.map(|thread| &mut thread.until);
+        let deadlines = threads.map(|thread| &mut thread.deadline);
         self.processes[process].clock.set_rate(rate, self.now, deadlines);
     }
 
     /// Adds a value to the digest of the run.
-    pub(crate) fn hash(&mut self, value: u64) {
+    pub(crate) fn add_to_digest(&mut self, value: u64) {
         self.outcome.digest = mix(self.outcome.digest ^ value);
     }
 
-    pub(crate) fn hash_bytes(&mut self, bytes: &[u8]) {
+    pub(crate) fn add_bytes_to_digest(&mut self, bytes: &[u8]) {
         // Enough to tell runs apart, without the cost of large nodes.
         for chunk in bytes.chunks(8).take(64) {
-            self.hash(chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+            self.add_to_digest(chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)));
         }
-        self.hash(bytes.len() as u64);
+        self.add_to_digest(bytes.len() as u64);
     }
 
-    pub(crate) fn event(&mut self, text: String) {
+    pub(crate) fn record_event(&mut self, text: String) {
         self.log(text, false);
     }
 
@@ -202,19 +202,25 @@ impl Kernel {
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
-        self.events.push_back(LogEntry { time: self.now, thread: self.running, text, is_debug });
+        self.events.push_back(LogEntry {
+            time: self.now,
+            thread: self.running_thread,
+            text,
+            is_debug,
+        });
     }
 
     /// Adds printed text to the events. `eprintln!` writes a line in several pieces.
     pub(crate) fn print(&mut self, text: &str) {
-        self.line.push_str(text);
-        while let Some(end) = self.line.find('\n') {
-            let line = self.line.drain(..=end).collect::<String>();
-            self.event(line.trim_end().to_owned());
+        self.partial_line.push_str(text);
+        while let Some(end) = self.partial_line.find('\n') {
+            let line = self.partial_line.drain(..=end).collect::<String>();
+            self.record_event(line.trim_end().to_owned());
         }
     }
 
-    /// Returns whether the next fault of this kind is to happen, and records it if so.
+    /// Numbers the next fault of this kind. If the job allows that fault, records it and returns
+    /// true.
     pub(crate) fn offer_fault(&mut self, kind: &str, what: &str) -> bool {
         // The name must be safe in a shell command.
         let kind = kind.replace(|c: char| !c.is_alphanumeric(), "-");
@@ -226,7 +232,7 @@ impl Kernel {
         }
         let text = format!("{name}: {what}");
         self.outcome.faults.push((name, format!("{} {text}", clock::seconds(self.now))));
-        self.event(format!("FAULT {text}"));
+        self.record_event(format!("FAULT {text}"));
         true
     }
 
@@ -241,12 +247,12 @@ impl Kernel {
         }
     }
 
-    /// Returns as many of the last events as the job asks for, and a third as many debug records.
+    /// Returns the last `Job::max_events` events, and a third as many debug records.
     pub(crate) fn last_events(&mut self) -> String {
-        if !self.line.is_empty() {
+        if !self.partial_line.is_empty() {
             self.print("\n");
         }
-        let mut left = [self.job.events, self.job.events / 3];
+        let mut left = [self.job.max_events, self.job.max_events / 3];
         let mut lines = Vec::new();
         for LogEntry { time, thread, text, is_debug } in self.events.iter().rev() {
             let left = &mut left[usize::from(*is_debug)];

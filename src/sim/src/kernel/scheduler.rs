@@ -8,7 +8,7 @@ use super::clock::{NEVER, Nanos};
 use super::fd::Fd;
 use super::{Kernel, ProcessId};
 
-/// The time that a call takes.
+/// The virtual time that a simulated call takes.
 const CALL_COST: Nanos = 1_000;
 /// After this many calls without a jump of time, some thread is in a busy loop.
 const MAX_BUSY_CALLS: u32 = 5_000_000;
@@ -22,15 +22,16 @@ pub(crate) enum Wait {
     /// `parking_lot` that all processes share.
     Runnable,
     Sleep,
-    /// For a wake-up at this address.
+    /// The thread waits for a wake-up on the futex at this address.
     Futex(usize),
     File(Fd),
     AnyFile,
     Join(ThreadId),
-    /// Until no other thread can run, or time has jumped. Holds `Scheduler::generation` from the
-    /// start of the wait, and the wait ends only after that counter has changed.
+    /// The thread waits until no other thread can run, or time has jumped. The number is
+    /// `Scheduler::generation` at the start of the wait. The wait ends only after the generation
+    /// has changed.
     Idle(u64),
-    /// For this many more messages of the processes under test.
+    /// The thread waits until the processes under test have sent this many more messages.
     Messages(u32),
 }
 
@@ -41,21 +42,22 @@ pub(crate) struct Thread {
     /// The process on whose behalf the thread runs. It differs from `process` while the thread
     /// inspects or starts another process.
     pub(crate) acts_for: ProcessId,
-    /// The futex on which the thread is parked. It is set when the thread is scheduled.
+    /// The futex on which the thread is parked. Scheduling the thread sets the futex to 1.
     pub(crate) park_futex: &'static AtomicU32,
     pub(crate) pthread: usize,
     pub(crate) has_ended: bool,
     pub(crate) wait: Wait,
     /// The deadline of the thread's wait.
-    pub(crate) until: Nanos,
-    /// The process whose thread or message has ended its last wait.
+    pub(crate) deadline: Nanos,
+    /// The process that woke this thread from its last wait. `None` if nothing woke the thread.
     pub(crate) woken_by: Option<ProcessId>,
     /// Whether the thread's calls take no time, and are not preemption points.
     pub(crate) is_atomic: bool,
     /// Whether the thread's process is being killed, so that the thread stops at its next wait or
     /// message.
     pub(crate) is_dying: bool,
-    /// For the scenario's choices, `getrandom`, and the generators of the threads that it starts.
+    /// The generator for the scenario's choices and for `getrandom`. It also seeds the generator of
+    /// each thread that this thread spawns.
     pub(crate) random: Rng,
 }
 
@@ -69,7 +71,7 @@ impl Thread {
             pthread: 0,
             has_ended: false,
             wait: Wait::Sleep,
-            until: 0,
+            deadline: 0,
             woken_by: None,
             is_atomic: false,
             is_dying: false,
@@ -81,7 +83,7 @@ impl Thread {
         if matches!(self.wait, Wait::Futex(_)) {
             self.wait = Wait::Runnable;
         }
-        self.until = 0;
+        self.deadline = 0;
         self.woken_by = Some(by);
     }
 }
@@ -89,16 +91,16 @@ impl Thread {
 /// The scheduling policy of a seed, and its state.
 pub(super) struct Scheduler {
     random: Rng,
-    /// One call in this many preempts its thread.
+    /// On average, one call in this many preempts the calling thread.
     preempts_one_in: u32,
     /// Whether a preempted thread sometimes loses the CPU for milliseconds.
     has_stalls: bool,
-    busy_calls: u32,
-    /// Incremented when time jumps, and when a thread is scheduled that is not in [`Wait::Idle`].
+    calls_since_jump: u32,
+    /// Incremented when time jumps, and when the scheduled thread is not in [`Wait::Idle`].
     generation: u64,
-    /// Whether only idle threads have run since the last jump.
+    /// Whether time has jumped, and only threads in [`Wait::Idle`] have run since then.
     has_jumped: bool,
-    ready: Vec<ThreadId>,
+    ready_threads: Vec<ThreadId>,
 }
 
 impl Scheduler {
@@ -109,10 +111,10 @@ impl Scheduler {
             random,
             preempts_one_in,
             has_stalls,
-            busy_calls: 0,
+            calls_since_jump: 0,
             generation: 0,
             has_jumped: false,
-            ready: Vec::new(),
+            ready_threads: Vec::new(),
         }
     }
 }
@@ -128,34 +130,34 @@ pub(crate) enum StuckReason {
 impl Kernel {
     pub(crate) fn add_thread(&mut self) -> ThreadId {
         let id = self.threads.len();
-        let process = self.owner();
-        let random = self.thread().random.fork();
-        let is_dying = self.threads[self.running].is_dying;
+        let process = self.acting_process();
+        let random = self.current_thread().random.fork();
+        let is_dying = self.threads[self.running_thread].is_dying;
         let is_alive = !is_dying && !self.processes[process].is_killed;
         self.threads.push(Thread::new(process, random));
         if is_alive {
-            self.live.push(id);
+            self.live_threads.push(id);
         }
         id
     }
 
     pub(crate) fn remove_thread(&mut self, id: ThreadId) {
-        self.live.retain(|live| *live != id);
+        self.live_threads.retain(|live| *live != id);
     }
 
-    pub(crate) fn idle(&self) -> Wait {
+    pub(crate) fn idle_wait(&self) -> Wait {
         Wait::Idle(self.scheduler.generation)
     }
 
-    /// Accounts for a call. If it preempts the running thread, returns when the thread can run
-    /// again.
+    /// Counts a simulated call. If the call preempts the running thread, returns the earliest time
+    /// at which that thread can run again.
     pub(crate) fn count_call(&mut self) -> Result<Option<Nanos>, StuckReason> {
         let scheduler = &mut self.scheduler;
-        scheduler.busy_calls += 1;
-        if scheduler.busy_calls > MAX_BUSY_CALLS {
+        scheduler.calls_since_jump += 1;
+        if scheduler.calls_since_jump > MAX_BUSY_CALLS {
             return Err(StuckReason::BusyLoop);
         }
-        let thread = &self.threads[self.running];
+        let thread = &self.threads[self.running_thread];
         if thread.is_atomic {
             return Ok(None);
         }
@@ -164,7 +166,8 @@ impl Kernel {
             return Err(StuckReason::TimeLimit);
         }
         let process = &mut self.processes[thread.process];
-        // A server is one thread, whose requests have random delays already.
+        // Do not preempt a server: it has only one thread, and its requests already have random
+        // delays.
         if thread.is_dying || (!process.is_under_test && thread.process != super::SCENARIO_PROCESS)
         {
             return Ok(None);
@@ -172,7 +175,7 @@ impl Kernel {
         if let Some((calls, time)) = process.planned_pause.take() {
             if calls == 0 {
                 process.pause(time, self.now);
-                self.event("the pause begins".to_owned());
+                self.record_event("the pause begins".to_owned());
                 return Ok(Some(0));
             }
             process.planned_pause = Some((calls - 1, time));
@@ -194,16 +197,16 @@ impl Kernel {
     /// Chooses the next thread. If no thread is runnable, time jumps to the earliest deadline.
     pub(crate) fn choose_next(&mut self) -> Result<ThreadId, StuckReason> {
         loop {
-            let mut earliest = self.deliver();
+            let mut earliest = self.deliver_due_segments();
             let scheduler = &mut self.scheduler;
             let mut idle = None;
-            scheduler.ready.clear();
-            for &id in &self.live {
+            scheduler.ready_threads.clear();
+            for &id in &self.live_threads {
                 let thread = &self.threads[id];
                 let paused = self.processes[thread.process].paused_until;
-                let due = if thread.is_dying { 0 } else { thread.until.max(paused) };
+                let due = if thread.is_dying { 0 } else { thread.deadline.max(paused) };
                 if due <= self.now {
-                    scheduler.ready.push(id);
+                    scheduler.ready_threads.push(id);
                 } else if matches!(thread.wait, Wait::Idle(seen) if seen != scheduler.generation) {
                     idle = Some(id);
                 }
@@ -214,20 +217,20 @@ impl Kernel {
             let ready = if scheduler.has_jumped {
                 None
             } else {
-                scheduler.random.choice(&scheduler.ready).copied()
+                scheduler.random.choice(&scheduler.ready_threads).copied()
             };
             scheduler.generation += u64::from(ready.is_some());
             if let Some(next) = ready.or(idle) {
-                self.outcome.switches += u64::from(next != self.running);
-                self.running = next;
-                self.hash(self.now << 16 ^ next as u64);
+                self.outcome.switches += u64::from(next != self.running_thread);
+                self.running_thread = next;
+                self.add_to_digest(self.now << 16 ^ next as u64);
                 return Ok(next);
             }
             if earliest == NEVER {
                 return Err(StuckReason::Deadlock);
             }
             self.now = earliest.min(self.time_limit).max(self.now);
-            scheduler.busy_calls = 0;
+            scheduler.calls_since_jump = 0;
             scheduler.generation += 1;
             scheduler.has_jumped = true;
             if earliest > self.time_limit {
@@ -238,8 +241,8 @@ impl Kernel {
 
     /// Wakes all threads that wait for `wait`.
     pub(crate) fn wake_all(&mut self, wait: Wait) {
-        let by = self.owner();
-        for &id in &self.live {
+        let by = self.acting_process();
+        for &id in &self.live_threads {
             if self.threads[id].wait == wait {
                 self.threads[id].wake(by);
             }
@@ -248,13 +251,14 @@ impl Kernel {
 
     /// Wakes up to `max_count` of the threads that wait at an address, and returns their number.
     pub(crate) fn wake_futex(&mut self, address: usize, max_count: usize) -> usize {
-        let waiters = &mut self.scheduler.ready;
-        let by = self.threads[self.running].process;
+        let waiters = &mut self.scheduler.ready_threads;
+        let by = self.threads[self.running_thread].process;
         waiters.clear();
-        waiters
-            .extend(self.live.iter().filter(|id| self.threads[**id].wait == Wait::Futex(address)));
-        // Wake all waiters if some belong to another process: a paused waiter would take the
-        // wake-up, and leave the others blocked on a free lock.
+        waiters.extend(
+            self.live_threads.iter().filter(|id| self.threads[**id].wait == Wait::Futex(address)),
+        );
+        // If a waiter belongs to another process, wake all waiters. Otherwise a paused waiter could
+        // take the wake-up, and leave the others blocked on a free lock.
         if waiters.len() > max_count && waiters.iter().all(|id| self.threads[*id].process == by) {
             self.scheduler.random.shuffle(waiters);
             waiters.truncate(max_count);
@@ -263,13 +267,13 @@ impl Kernel {
         waiters.len()
     }
 
-    /// Counts a message of the running process for the threads in [`Wait::Messages`].
+    /// If the sender is a process under test, counts down each [`Wait::Messages`] by one message.
     pub(super) fn count_message(&mut self) {
-        let by = self.owner();
+        let by = self.acting_process();
         if !self.processes[by].is_under_test {
             return;
         }
-        for &id in &self.live {
+        for &id in &self.live_threads {
             let thread = &mut self.threads[id];
             if let Wait::Messages(left @ 1..) = &mut thread.wait {
                 *left -= 1;
@@ -284,7 +288,7 @@ impl Kernel {
     /// marked as dying. Returns whether any thread is dying.
     pub(crate) fn stop_threads(&mut self, process: ProcessId) -> bool {
         let mut has_dying = false;
-        self.live.retain(|id| {
+        self.live_threads.retain(|id| {
             let thread = &mut self.threads[*id];
             if thread.process != process {
                 return true;

@@ -12,7 +12,7 @@ pub(super) enum Segment {
     Connect,
     Accept,
     Data(Vec<u8>),
-    End,
+    Fin,
     Reset,
 }
 
@@ -34,11 +34,12 @@ pub(crate) struct Socket {
     pub(super) in_flight: VecDeque<(Nanos, Segment)>,
     /// Nothing arrives before this time.
     pub(super) stalled_until: Nanos,
-    pub(super) arrived: VecDeque<u8>,
-    /// The number of bytes that are in transit or have arrived, and were not read.
-    pub(super) unread: usize,
-    pub(super) has_read_end: bool,
-    pub(super) has_sent_end: bool,
+    pub(super) receive_buffer: VecDeque<u8>,
+    /// The number of bytes that were sent to this socket and not yet read, including those in
+    /// transit.
+    pub(super) unread_bytes: usize,
+    pub(super) is_read_closed: bool,
+    pub(super) has_sent_fin: bool,
 }
 
 impl Socket {

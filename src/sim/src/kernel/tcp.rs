@@ -35,49 +35,49 @@ pub(crate) struct LinkFaults {
 impl Kernel {
     /// Returns a socket, even if it is closed.
     fn socket(&mut self, fd: Fd) -> Result<&mut Socket> {
-        match &mut self.entry(fd).file {
+        match &mut self.any_descriptor(fd).file {
             File::Socket(socket) => Ok(socket),
             _ => Err(ENOTSOCK),
         }
     }
 
-    fn open_socket(&mut self, fd: Fd) -> Result<&mut Socket> {
+    fn socket_if_open(&mut self, fd: Fd) -> Result<&mut Socket> {
         self.descriptor(fd)?;
         self.socket(fd)
     }
 
-    fn listener(&self, port: u16) -> Option<Fd> {
-        let mut all = (FIRST_FD..).zip(&self.files).filter(|(_, it)| it.handles > 0);
+    fn find_listener(&self, port: u16) -> Option<Fd> {
+        let mut all = (FIRST_FD..).zip(&self.files).filter(|(_, it)| it.ref_count > 0);
         let listens =
             |file: &File| matches!(file, File::Listener(address, _) if address.port() == port);
         all.find(|(_, it)| listens(&it.file)).map(|(fd, _)| fd)
     }
 
-    fn free_port(&mut self) -> u16 {
+    fn next_free_port(&mut self) -> u16 {
         loop {
             self.last_port = self.last_port.checked_add(1).unwrap_or(10_000);
-            if self.listener(self.last_port).is_none() {
+            if self.find_listener(self.last_port).is_none() {
                 return self.last_port;
             }
         }
     }
 
-    /// All processes share one range of ports.
+    /// Binds a socket to a local address. All processes share one range of ports.
     pub(crate) fn bind(&mut self, fd: Fd, mut address: SocketAddr) -> Result<()> {
         if !is_local(address) {
             return Err(EADDRNOTAVAIL);
         } else if address.port() == 0 {
-            address.set_port(self.free_port());
-        } else if self.listener(address.port()).is_some() {
+            address.set_port(self.next_free_port());
+        } else if self.find_listener(address.port()).is_some() {
             return Err(EADDRINUSE);
         }
-        self.open_socket(fd)?.address = Some(address);
+        self.socket_if_open(fd)?.address = Some(address);
         Ok(())
     }
 
     pub(crate) fn listen(&mut self, fd: Fd) -> Result<()> {
-        let address = self.open_socket(fd)?.address.ok_or(EINVAL)?;
-        self.entry(fd).file = File::Listener(address, VecDeque::new());
+        let address = self.socket_if_open(fd)?.address.ok_or(EINVAL)?;
+        self.any_descriptor(fd).file = File::Listener(address, VecDeque::new());
         Ok(())
     }
 
@@ -90,19 +90,20 @@ impl Kernel {
 
     /// Begins to connect.
     pub(crate) fn connect(&mut self, fd: Fd, to: SocketAddr) -> Result<()> {
-        if self.open_socket(fd)?.state != SocketState::New {
+        if self.socket_if_open(fd)?.state != SocketState::New {
             return Err(EISCONN);
         } else if !is_local(to) {
             return Err(ENETUNREACH);
         }
         let far = Socket { address: Some(to), peer: Some(fd), ..Socket::default() };
         let far = self.open(File::Socket(far), false);
-        let owner =
-            self.listener(to.port()).map_or(super::SCENARIO_PROCESS, |fd| self.entry(fd).owner);
+        let owner = self
+            .find_listener(to.port())
+            .map_or(super::SCENARIO_PROCESS, |fd| self.any_descriptor(fd).owner);
         // The far socket counts as closed until the connection reaches a listener.
-        self.entry(far).owner = owner;
-        self.entry(far).handles = 0;
-        let address = SocketAddr::new(to.ip(), self.free_port());
+        self.any_descriptor(far).owner = owner;
+        self.any_descriptor(far).ref_count = 0;
+        let address = SocketAddr::new(to.ip(), self.next_free_port());
         let near = self.socket(fd)?;
         near.state = SocketState::Connecting;
         near.peer = Some(far);
@@ -110,9 +111,9 @@ impl Kernel {
         self.transmit(fd, Segment::Connect)
     }
 
-    /// Returns whether a socket is connected, or why it is not.
-    pub(crate) fn connected(&mut self, fd: Fd) -> Result<()> {
-        match self.open_socket(fd)?.state {
+    /// Returns `Ok` if the socket is connected, and otherwise the `errno` that says why not.
+    pub(crate) fn check_connected(&mut self, fd: Fd) -> Result<()> {
+        match self.socket_if_open(fd)?.state {
             SocketState::New => Err(ENOTCONN),
             SocketState::Connecting => Err(EAGAIN),
             SocketState::Connected => Ok(()),
@@ -123,7 +124,7 @@ impl Kernel {
     /// Returns the value of `SO_ERROR`.
     pub(crate) fn socket_error(&mut self, fd: Fd) -> Errno {
         let failed = |errno: &Errno| matches!(*errno, ECONNREFUSED | ECONNRESET);
-        self.connected(fd).err().filter(failed).unwrap_or(0)
+        self.check_connected(fd).err().filter(failed).unwrap_or(0)
     }
 
     pub(crate) fn local_address(&mut self, fd: Fd) -> Result<SocketAddr> {
@@ -136,24 +137,24 @@ impl Kernel {
     }
 
     pub(crate) fn peer_address(&mut self, fd: Fd) -> Result<SocketAddr> {
-        let peer = self.open_socket(fd)?.peer.ok_or(ENOTCONN)?;
+        let peer = self.socket_if_open(fd)?.peer.ok_or(ENOTCONN)?;
         self.socket(peer)?.address.ok_or(ENOTCONN)
     }
 
     pub(super) fn send(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
-        self.connected(fd)?;
+        self.check_connected(fd)?;
         let socket = self.socket(fd)?;
-        if socket.has_sent_end {
+        if socket.has_sent_fin {
             return Err(EPIPE);
         }
         let peer = socket.peer.ok_or(EPIPE)?;
         let peer = self.socket(peer)?;
-        let len = bytes.len().min(WINDOW_BYTES - peer.unread);
+        let len = bytes.len().min(WINDOW_BYTES - peer.unread_bytes);
         if len == 0 {
             return if bytes.is_empty() { Ok(0) } else { Err(EAGAIN) };
         }
-        peer.unread += len;
-        self.hash_bytes(&bytes[..len]);
+        peer.unread_bytes += len;
+        self.add_bytes_to_digest(&bytes[..len]);
         if !is_heartbeat(bytes) {
             self.count_message();
         }
@@ -161,16 +162,16 @@ impl Kernel {
     }
 
     pub(super) fn receive(&mut self, fd: Fd, into: &mut [u8], peek: bool) -> Result<usize> {
-        let socket = self.open_socket(fd)?;
-        if socket.arrived.is_empty() {
-            let is_over = socket.has_read_end || into.is_empty();
-            return if is_over { Ok(0) } else { self.connected(fd).and(Err(EAGAIN)) };
+        let socket = self.socket_if_open(fd)?;
+        if socket.receive_buffer.is_empty() {
+            let is_over = socket.is_read_closed || into.is_empty();
+            return if is_over { Ok(0) } else { self.check_connected(fd).and(Err(EAGAIN)) };
         }
-        let len = (&*socket.arrived.make_contiguous()).read(into).unwrap_or(0);
+        let len = (&*socket.receive_buffer.make_contiguous()).read(into).unwrap_or(0);
         if !peek {
-            socket.arrived.drain(..len);
-            let was_full = socket.unread == WINDOW_BYTES;
-            socket.unread -= len;
+            socket.receive_buffer.drain(..len);
+            let was_full = socket.unread_bytes == WINDOW_BYTES;
+            socket.unread_bytes -= len;
             if was_full {
                 if let Some(peer) = socket.peer {
                     self.notify(peer);
@@ -181,28 +182,28 @@ impl Kernel {
     }
 
     pub(crate) fn shutdown(&mut self, fd: Fd, how: i32) -> Result<()> {
-        self.connected(fd).map_err(|_| ENOTCONN)?;
-        self.socket(fd)?.has_read_end |= how != libc::SHUT_WR;
+        self.check_connected(fd).map_err(|_| ENOTCONN)?;
+        self.socket(fd)?.is_read_closed |= how != libc::SHUT_WR;
         self.notify(fd);
-        if how == libc::SHUT_RD { Ok(()) } else { self.send_end(fd) }
+        if how == libc::SHUT_RD { Ok(()) } else { self.send_fin(fd) }
     }
 
-    fn send_end(&mut self, fd: Fd) -> Result<()> {
-        let has_sent_end = std::mem::replace(&mut self.socket(fd)?.has_sent_end, true);
-        if has_sent_end { Ok(()) } else { self.transmit(fd, Segment::End) }
+    fn send_fin(&mut self, fd: Fd) -> Result<()> {
+        let has_sent_fin = std::mem::replace(&mut self.socket(fd)?.has_sent_fin, true);
+        if has_sent_fin { Ok(()) } else { self.transmit(fd, Segment::Fin) }
     }
 
     /// Notifies the other side that a file was closed.
     pub(super) fn disconnect(&mut self, fd: Fd) {
-        match &mut self.entry(fd).file {
+        match &mut self.any_descriptor(fd).file {
             File::Listener(_, backlog) => {
                 std::mem::take(backlog).into_iter().for_each(|fd| _ = self.close(fd));
             }
-            File::Socket(socket) if !socket.arrived.is_empty() => {
-                socket.arrived = VecDeque::new();
+            File::Socket(socket) if !socket.receive_buffer.is_empty() => {
+                socket.receive_buffer = VecDeque::new();
                 _ = self.transmit(fd, Segment::Reset);
             }
-            _ => _ = self.send_end(fd),
+            _ => _ = self.send_fin(fd),
         }
     }
 
@@ -211,33 +212,37 @@ impl Kernel {
         let input = match socket.state {
             SocketState::New | SocketState::Connecting => return 0,
             SocketState::Failed(_) => return EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLHUP | EPOLLERR,
-            SocketState::Connected if socket.has_read_end => EPOLLIN | EPOLLRDHUP,
-            SocketState::Connected if socket.arrived.is_empty() => 0,
+            SocketState::Connected if socket.is_read_closed => EPOLLIN | EPOLLRDHUP,
+            SocketState::Connected if socket.receive_buffer.is_empty() => 0,
             SocketState::Connected => EPOLLIN,
         };
         let peer = socket.peer.and_then(|peer| self.socket(peer).ok());
-        if peer.is_some_and(|peer| peer.unread < WINDOW_BYTES) { input | EPOLLOUT } else { input }
+        if peer.is_some_and(|peer| peer.unread_bytes < WINDOW_BYTES) {
+            input | EPOLLOUT
+        } else {
+            input
+        }
     }
 
     /// Returns the faults on the way from one socket to another.
-    fn flows(&mut self, from: Fd, to: Fd) -> [FlowFaults; 2] {
-        let from = self.entry(from).owner;
-        let to = self.entry(to).owner;
+    fn flow_faults(&mut self, from: Fd, to: Fd) -> [FlowFaults; 2] {
+        let from = self.any_descriptor(from).owner;
+        let to = self.any_descriptor(to).owner;
         if from == to {
             return Default::default();
         }
-        [self.processes[from].link.outgoing, self.processes[to].link.incoming]
+        [self.processes[from].link_faults.outgoing, self.processes[to].link_faults.incoming]
     }
 
     fn transmit(&mut self, from: Fd, segment: Segment) -> Result<()> {
         let to = self.socket(from)?.peer.ok_or(ENOTCONN)?;
-        let mut due = self.now + self.network.u64(self.max_latency / 8..self.max_latency);
-        for flow in self.flows(from, to) {
+        let mut due = self.now + self.network_rng.u64(self.max_latency / 8..self.max_latency);
+        for flow in self.flow_faults(from, to) {
             due = due.saturating_add(if self.now < flow.delayed_until { flow.delay } else { 0 });
         }
         self.socket(to)?.in_flight.push_back((due, segment));
-        if !self.in_flight.contains(&to) {
-            self.in_flight.push(to);
+        if !self.receiving_sockets.contains(&to) {
+            self.receiving_sockets.push(to);
         }
         Ok(())
     }
@@ -246,23 +251,24 @@ impl Kernel {
         let socket = self.socket(fd).ok()?;
         let due = socket.in_flight.front()?.0.max(socket.stalled_until);
         let peer = socket.peer?;
-        Some(self.flows(peer, fd).iter().fold(due, |due, flow| due.max(flow.held_until)))
+        Some(self.flow_faults(peer, fd).iter().fold(due, |due, flow| due.max(flow.held_until)))
     }
 
     /// Delivers the segments that are due, and returns when the next segment is due.
-    pub(super) fn deliver(&mut self) -> Nanos {
+    pub(super) fn deliver_due_segments(&mut self) -> Nanos {
         let mut index = 0;
         let mut earliest = NEVER;
-        while let Some(&fd) = self.in_flight.get(index) {
+        while let Some(&fd) = self.receiving_sockets.get(index) {
             match self.next_arrival(fd) {
-                None => _ = self.in_flight.remove(index),
+                None => _ = self.receiving_sockets.remove(index),
                 Some(due) if due > self.now => {
                     index += 1;
                     earliest = earliest.min(due);
                 }
                 Some(_) => {
-                    let _ = self.arrive(fd);
-                    // Start over, because the arrival may have sent a reply to an earlier socket.
+                    let _ = self.deliver_next_segment(fd);
+                    // Start over, because the arrival may have sent a reply to a socket earlier in
+                    // the list.
                     index = 0;
                     earliest = NEVER;
                 }
@@ -271,31 +277,33 @@ impl Kernel {
         earliest
     }
 
-    fn arrive(&mut self, fd: Fd) -> Result<()> {
-        let is_closed = self.entry(fd).handles == 0;
+    fn deliver_next_segment(&mut self, fd: Fd) -> Result<()> {
+        let is_closed = self.any_descriptor(fd).ref_count == 0;
         let socket = self.socket(fd)?;
         let is_gone = is_closed || matches!(socket.state, SocketState::Failed(_));
         match socket.in_flight.pop_front().ok_or(EAGAIN)?.1 {
-            Segment::Connect => return self.arrive_at_listener(fd),
+            Segment::Connect => return self.deliver_to_listener(fd),
             Segment::Data(_) if is_gone => return self.transmit(fd, Segment::Reset),
             _ if is_gone => return Ok(()),
             Segment::Accept => socket.state = SocketState::Connected,
-            Segment::Data(bytes) => socket.arrived.extend(bytes),
-            Segment::End => socket.has_read_end = true,
+            Segment::Data(bytes) => socket.receive_buffer.extend(bytes),
+            Segment::Fin => socket.is_read_closed = true,
             Segment::Reset => socket.fail(),
         }
         self.notify(fd);
         Ok(())
     }
 
-    fn arrive_at_listener(&mut self, fd: Fd) -> Result<()> {
+    fn deliver_to_listener(&mut self, fd: Fd) -> Result<()> {
         let port = self.socket(fd)?.address.ok_or(EINVAL)?.port();
-        let Some(listener) = self.listener(port) else { return self.transmit(fd, Segment::Reset) };
-        if let File::Listener(_, backlog) = &mut self.entry(listener).file {
+        let Some(listener) = self.find_listener(port) else {
+            return self.transmit(fd, Segment::Reset);
+        };
+        if let File::Listener(_, backlog) = &mut self.any_descriptor(listener).file {
             backlog.push_back(fd);
         }
-        self.entry(fd).owner = self.entry(listener).owner;
-        self.entry(fd).handles = 1;
+        self.any_descriptor(fd).owner = self.any_descriptor(listener).owner;
+        self.any_descriptor(fd).ref_count = 1;
         self.socket(fd)?.state = SocketState::Connected;
         self.notify(listener);
         self.transmit(fd, Segment::Accept)
@@ -303,17 +311,17 @@ impl Kernel {
 
     // ---- faults ----
 
-    /// Returns both ends of each connection between a process and another process.
+    /// Returns each connection from `process` to another process, as `[own end, other end]`.
     fn connections_of(&mut self, process: ProcessId) -> Vec<[Fd; 2]> {
         let descriptors = self.descriptors_of(process);
         let ends = |fd| {
             let peer = self.socket(fd).ok()?.peer?;
-            if self.entry(peer).owner == process { None } else { Some([fd, peer]) }
+            if self.any_descriptor(peer).owner == process { None } else { Some([fd, peer]) }
         };
         descriptors.into_iter().filter_map(ends).collect()
     }
 
-    /// Lets nothing arrive on the present connections of a process before `until`.
+    /// Holds back all segments on the existing connections of `process` until the time `until`.
     pub(crate) fn stall(&mut self, process: ProcessId, until: Nanos) {
         for fd in self.connections_of(process).into_iter().flatten() {
             if let Ok(socket) = self.socket(fd) {
@@ -322,8 +330,8 @@ impl Kernel {
         }
     }
 
-    /// Resets the connections of a process. With `loses_sent`, its segments in transit are lost.
-    /// Otherwise they arrive before the reset.
+    /// Resets the connections of a process. If `loses_sent` is true, the segments that the process
+    /// has sent and that are still in transit are lost. Otherwise they arrive before the reset.
     pub(crate) fn cut(&mut self, process: ProcessId, loses_sent: bool) {
         for [near, far] in self.connections_of(process) {
             if loses_sent {
@@ -341,7 +349,7 @@ impl Kernel {
 
     /// Ends all faults of the network.
     pub(crate) fn heal_network(&mut self) {
-        self.processes.iter_mut().for_each(|process| process.link = LinkFaults::default());
+        self.processes.iter_mut().for_each(|process| process.link_faults = LinkFaults::default());
         let latest = self.now + self.max_latency;
         for descriptor in &mut self.files {
             if let File::Socket(socket) = &mut descriptor.file {

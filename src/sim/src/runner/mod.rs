@@ -28,7 +28,8 @@ const REPLAY_CHECK: &str = "a seed repeats its run";
 const MAX_JOBS: usize = 1024;
 
 thread_local! {
-    /// How many runs this test has begun. A worker finds its run by this number.
+    /// How many runs (calls of `check` or `Runner::run`) this test has begun. A worker process uses
+    /// the count to find the run that it must serve.
     static RUN_COUNT: Cell<u32> = const { Cell::new(0) };
 }
 
@@ -96,7 +97,7 @@ pub struct Runner {
     jobs: usize,
     replay_one_in: u64,
     max_failures: usize,
-    time: Duration,
+    time_budget: Duration,
     faults: Option<Vec<String>>,
     events: usize,
 }
@@ -117,7 +118,7 @@ impl Runner {
             jobs: thread::available_parallelism().map_or(1, usize::from),
             replay_one_in: 50,
             max_failures: 1,
-            time: Duration::MAX,
+            time_budget: Duration::MAX,
             faults: None,
             events: 30,
         }
@@ -155,7 +156,8 @@ impl Runner {
         Self { jobs, ..self }
     }
 
-    /// Runs one in `seeds` twice, and fails it if the runs differ. Defaults to 50; 0 is never.
+    /// Runs one seed in every `seeds` twice, and fails that seed if its two runs differ. Defaults
+    /// to 50; 0 is never.
     pub fn replay_one_in(self, seeds: u64) -> Self {
         Self { replay_one_in: seeds, ..self }
     }
@@ -168,17 +170,17 @@ impl Runner {
 
     /// Begins no seed after this much real time.
     pub fn stop_after(self, time: Duration) -> Self {
-        Self { time, ..self }
+        Self { time_budget: time, ..self }
     }
 
     /// Keeps only the faults in this list, which has the format of [`Failure::faults`]. It is an
-    /// error if a seed passes without one of them.
+    /// error if a seed passes although a listed fault did not happen.
     pub fn faults(self, list: &str) -> Self {
         Self { faults: Some(split_faults(list)), ..self }
     }
 
-    /// Sets how many events a failure reports. Defaults to 30. Records at the level `debug`, such as
-    /// the server's, count separately: it reports a third as many.
+    /// Sets how many events a failure reports. Defaults to 30. Records at the level `debug`, such
+    /// as the server's, count separately: a failure reports a third as many of them.
     pub fn events(self, events: usize) -> Self {
         Self { events, ..self }
     }
@@ -203,13 +205,13 @@ impl Runner {
 
         let job = |seed: u64| {
             let scenario = only.unwrap_or((seed % scenarios.len() as u64) as usize);
-            Job { scenario, seed, faults: self.faults.clone(), events: 0 }
+            Job { scenario, seed, faults: self.faults.clone(), max_events: 0 }
         };
         let began = Instant::now();
         let shared = Mutex::new(RunState { seeds: self.seeds.clone(), report: Report::default() });
         let work = |worker: &mut WorkerProcess| loop {
             let mut state = locked(&shared);
-            let is_late = began.elapsed() >= self.time;
+            let is_late = began.elapsed() >= self.time_budget;
             if is_late || state.report.failures.len() >= self.max_failures {
                 return Ok(());
             }
@@ -241,7 +243,7 @@ impl Runner {
         report.failures.sort_by_key(|failure| failure.seed);
         if let Some(first) = report.failures.first_mut().filter(|first| first.check != REPLAY_CHECK)
         {
-            *first = self.explain(&mut worker, job(first.seed), first)?;
+            *first = self.explain_failure(&mut worker, job(first.seed), first)?;
         }
         Ok(report)
     }
@@ -275,7 +277,8 @@ impl Runner {
                 return Err(invalid_input(why));
             }
         }
-        // Select by a hash of the seed, so that every scenario gets replays, whatever their number.
+        // Select by a hash of the seed, so that every scenario gets replays, however many scenarios
+        // there are.
         let is_replayed = crate::kernel::mix(job.seed).checked_rem(self.replay_one_in) == Some(0);
         if outcome.failure.is_some() || !is_replayed {
             return Ok((outcome, 1));
@@ -288,18 +291,19 @@ impl Runner {
         Ok((outcome, 2))
     }
 
-    /// Drops the faults that a failure does not need, and runs it once more for its details.
-    fn explain(
+    /// Drops the faults that a failure does not need, and runs the seed once more to collect the
+    /// details.
+    fn explain_failure(
         &self,
         worker: &mut WorkerProcess,
         job: Job,
         failure: &Failure,
     ) -> io::Result<Failure> {
-        // With one seed, the user wants to see that run.
+        // If the user has chosen one seed or a list of faults, show that run without shrinking.
         let is_search = self.seeds.end - self.seeds.start > 1 && self.faults.is_none();
         let job = if is_search { shrink::shrink(worker, job, &failure.check)? } else { job };
-        let outcome = worker.run(&Job { events: self.events.max(1), ..job.clone() })?;
-        let again = Failure::of(&failure.scenario, job.seed, outcome);
+        let outcome = worker.run(&Job { max_events: self.events.max(1), ..job.clone() })?;
+        let again = Failure::from_outcome(&failure.scenario, job.seed, outcome);
         Ok(match again.filter(|again| again.check == failure.check) {
             Some(again) => Failure { faults: job.faults.map(|faults| faults.join(",")), ..again },
             None => Failure {

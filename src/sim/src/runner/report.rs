@@ -8,27 +8,27 @@ use crate::kernel::mix;
 use crate::outcome::SeedOutcome;
 
 /// What the seeds of a [`Runner`](crate::Runner) have done. It prints as one line with the counts
-/// and the digest, which depends on neither the real time nor the number of jobs.
+/// and the digest. The line depends on neither the real time nor the number of jobs.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Report {
     /// How many seeds have run.
     pub seeds: u64,
-    /// How many of them have run twice.
+    /// How many seeds have run twice.
     pub replays: u64,
-    /// Their virtual time.
+    /// The total virtual time of the seeds.
     pub virtual_time: Duration,
     /// How many faults of [`Sim::chaos`](crate::Sim::chaos) and [`Sim::fault`](crate::Sim::fault)
-    /// they had.
+    /// have happened.
     pub faults: u64,
     /// The number of thread switches.
     pub switches: u64,
     /// A hash of all switches, their times, and the messages.
     pub digest: u64,
-    /// For each scenario and each of its [`sometimes`](crate::Sim::sometimes): in how many seeds
-    /// it was true.
+    /// The number of seeds in which each [`sometimes`](crate::Sim::sometimes) check was true. The
+    /// key is the scenario's name and the check's name.
     pub reached: BTreeMap<(String, String), u64>,
-    /// The seeds that have failed, in their order.
+    /// The seeds that have failed, in ascending order.
     pub failures: Vec<Failure>,
 }
 
@@ -36,14 +36,15 @@ impl Report {
     pub(super) fn add(&mut self, scenario: &str, seed: u64, mut outcome: SeedOutcome, runs: u64) {
         self.seeds += 1;
         self.replays += runs - 1;
-        self.virtual_time = self.virtual_time.saturating_add(Duration::from_nanos(outcome.nanos));
+        self.virtual_time =
+            self.virtual_time.saturating_add(Duration::from_nanos(outcome.virtual_nanos));
         self.faults += outcome.faults.len() as u64;
         self.switches += outcome.switches;
         self.digest = self.digest.wrapping_add(mix(mix(seed) ^ outcome.digest));
         for (check, is_reached) in std::mem::take(&mut outcome.reached) {
             *self.reached.entry((scenario.to_owned(), check)).or_default() += u64::from(is_reached);
         }
-        self.failures.extend(Failure::of(scenario, seed, outcome));
+        self.failures.extend(Failure::from_outcome(scenario, seed, outcome));
     }
 
     /// Returns the scenario and the name of each `sometimes` that was never true.
@@ -70,13 +71,13 @@ impl fmt::Display for Report {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The name of its scenario.
+    /// The name of the seed's scenario.
     pub scenario: String,
     /// The seed.
     pub seed: u64,
     /// The name of the check, or the location of a panic.
     pub check: String,
-    /// When and in which thread it failed, and why.
+    /// When and in which thread the seed failed, and why.
     pub message: String,
     /// The faults that remain after shrinking, separated by commas. `None` if none was dropped.
     pub faults: Option<String>,
@@ -86,15 +87,16 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub(super) fn of(scenario: &str, seed: u64, outcome: SeedOutcome) -> Option<Self> {
-        const MAX_LISTED: usize = 20;
+    pub(super) fn from_outcome(scenario: &str, seed: u64, outcome: SeedOutcome) -> Option<Self> {
+        const MAX_LISTED_FAULTS: usize = 20;
         let (check, message) = outcome.failure?;
         let mut details = match outcome.faults.len() {
             0 => String::new(),
-            1..=MAX_LISTED => "faults:\n".to_owned(),
+            1..=MAX_LISTED_FAULTS => "faults:\n".to_owned(),
             count => format!("the last of {count} faults:\n"),
         };
-        let listed = outcome.faults.iter().skip(outcome.faults.len().saturating_sub(MAX_LISTED));
+        let listed =
+            outcome.faults.iter().skip(outcome.faults.len().saturating_sub(MAX_LISTED_FAULTS));
         details.extend(listed.map(|(_, what)| format!("{what}\n")));
         details += &outcome.details;
         Some(Self { scenario: scenario.to_owned(), seed, check, message, faults: None, details })

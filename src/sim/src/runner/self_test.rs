@@ -46,7 +46,7 @@ fn echo() -> io::Result<()> {
     listener.accept()?.0.read_exact(&mut [0])
 }
 
-/// Runs the self-test, which is the scenario with this index, twice.
+/// Runs the self-test twice, and compares the runs. `scenario` is the self-test's index.
 pub(super) fn run_twice(worker: &mut WorkerProcess, scenario: usize) -> io::Result<()> {
     let job = Job { scenario, ..Job::default() };
     let first = worker.run(&job)?;

@@ -7,21 +7,22 @@ use std::{panic, thread};
 
 use super::{Scenario, self_test, watchdog};
 use crate::kernel::{self, Kernel};
-use crate::outcome::{Job, record};
+use crate::outcome::{Job, encode_record};
 use crate::sim::{Sim, check_invariants};
 use crate::{ending, sys, thread_mode};
 
-/// The exit code of a forked process that has got no job.
+/// The exit code of a forked process that has received no job.
 const NO_JOB_EXIT_CODE: i32 = 97;
 
 /// Runs the jobs of the runner, and exits.
 pub(super) fn serve(scenarios: &[Scenario<'_>]) -> ! {
     let Ok(socket) = io::stdin().as_fd().try_clone_to_owned() else { sys::exit(1) };
-    let mut runner = ending::RUNNER.get_or_init(|| socket.into());
+    let mut runner = ending::RUNNER_SOCKET.get_or_init(|| socket.into());
     let prepared = sys::reserve_heap().and_then(|()| runner.write_all(b"ready\n"));
     if let Err(error) = prepared {
-        let _ = runner
-            .write_all(format!("ready\n{}", record(&["error", &error.to_string()])).as_bytes());
+        let _ = runner.write_all(
+            format!("ready\n{}", encode_record(&["error", &error.to_string()])).as_bytes(),
+        );
         // Stay alive, because the runner reads the error only after it has sent a job.
         let _ = io::copy(&mut runner, &mut io::sink());
         sys::exit(1);
@@ -30,10 +31,10 @@ pub(super) fn serve(scenarios: &[Scenario<'_>]) -> ! {
         log::set_max_level(log::LevelFilter::Debug);
     }
     loop {
-        let line = match sys::in_child(|| run_job(runner, scenarios)) {
+        let line = match sys::run_in_child(|| run_job(runner, scenarios)) {
             Ok(status) if status.code() == Some(NO_JOB_EXIT_CODE) => sys::exit(0),
-            Ok(status) => record(&["ended", &status.to_string()]),
-            Err(error) => record(&["error", &format!("cannot fork: {error}")]),
+            Ok(status) => encode_record(&["ended", &status.to_string()]),
+            Err(error) => encode_record(&["error", &format!("cannot fork: {error}")]),
         };
         // A crash may have left half a line.
         if runner.write_all(format!("\n{line}").as_bytes()).is_err() {

@@ -1,4 +1,4 @@
-//! Drops faults while the same check fails.
+//! Shrinks a failure: drops faults as long as the same check still fails.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use super::worker::WorkerProcess;
 use crate::outcome::{Job, SeedOutcome};
 
 const MAX_RUNS: usize = 400;
-/// Limits the shrinking of slow scenarios, and of failures that the watchdog finds.
+/// The time limit for shrinking. It matters if each run is slow, as when the watchdog ends it.
 const MAX_TIME: Duration = Duration::from_secs(30);
 
 /// Returns the job with the fewest faults that still failed the check.

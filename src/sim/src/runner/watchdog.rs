@@ -1,4 +1,5 @@
-//! Ends a seed whose running thread has left the simulation, and says where it is.
+//! Ends a seed whose running thread blocks or computes outside the simulation, and reports what the
+//! thread is doing.
 //!
 //! The watchdog checks the thread's state and the CPU time, so that a busy machine does not fail a
 //! seed.
@@ -9,7 +10,7 @@ use std::{fs, thread};
 
 use crate::ending::{self, NOT_SIMULATED_CHECK};
 use crate::thread_mode::RUNNING_THREAD;
-use crate::threads::PROGRESS;
+use crate::threads::PROGRESS_COUNT;
 
 /// How long the running thread may block in a real system call.
 const MAX_BLOCKED_SECS: u32 = 3;
@@ -49,7 +50,7 @@ pub(super) fn watch() -> ! {
     let mut stalled_secs = 0;
     loop {
         thread::sleep(Duration::from_secs(1));
-        let progress = PROGRESS.load(Relaxed);
+        let progress = PROGRESS_COUNT.load(Relaxed);
         let cpu = cpu_seconds().unwrap_or(0);
         if progress != last_progress {
             last_progress = progress;
@@ -79,10 +80,10 @@ pub(super) fn watch() -> ! {
     }
 }
 
-/// Returns the system call in which the running thread sleeps. Waiting for a disk is not sleeping.
+/// Returns the system call in which the running thread sleeps. A wait for a disk does not count.
 fn blocking_call() -> Option<String> {
     let task = format!("/proc/self/task/{}", RUNNING_THREAD.load(Relaxed));
-    if stat(&task)?.first()? != "S" {
+    if stat_fields(&task)?.first()? != "S" {
         return None;
     }
     let text = fs::read_to_string(format!("{task}/syscall")).unwrap_or_default();
@@ -103,7 +104,7 @@ fn blocking_call() -> Option<String> {
 }
 
 fn cpu_seconds() -> Option<u64> {
-    let ticks = stat("/proc/self")?
+    let ticks = stat_fields("/proc/self")?
         .get(11..13)?
         .iter()
         .filter_map(|it| it.parse::<u64>().ok())
@@ -111,8 +112,8 @@ fn cpu_seconds() -> Option<u64> {
     Some(ticks / 100)
 }
 
-/// Returns the fields of a task's `stat` after its name.
-fn stat(task: &str) -> Option<Vec<String>> {
+/// Returns the fields that follow the name in a task's `stat` file under `/proc`.
+fn stat_fields(task: &str) -> Option<Vec<String>> {
     let text = fs::read_to_string(format!("{task}/stat")).ok()?;
     Some(text.rsplit_once(") ")?.1.split(' ').map(str::to_owned).collect())
 }

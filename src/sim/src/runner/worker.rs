@@ -1,8 +1,9 @@
 //! A worker is a second copy of the program, which forks once for each seed.
 //!
 //! A seed needs fresh statics, and leaves threads behind. The test's own process cannot be forked
-//! for that, because other tests run in it. So the program is started again with only this test,
-//! and stops at the same call. Its standard input is a socket to the runner.
+//! for that, because other tests run in it. So the runner starts the program again with only this
+//! test. When that copy reaches the same call, it serves the runner's jobs. Its standard input is a
+//! socket to the runner.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Write};
@@ -18,7 +19,7 @@ use crate::sys;
 /// The environment variable that makes a program a worker. Its value is the index of the run within
 /// its test.
 const WORKER_VARIABLE: &str = "ZK_SIM_WORKER";
-/// How long a worker may take to reach its run.
+/// How long a new worker may take to reach the call that it must serve.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) fn run_to_serve() -> Option<u32> {
@@ -65,7 +66,7 @@ impl WorkerLauncher {
                        the thread of a test or in main, and in the same order each time";
             return Err(io::Error::other(why));
         }
-        // From here on, the watchdog sets the limits.
+        // From here on, the watchdog ends a seed that hangs, so reads need no timeout.
         worker.socket.get_ref().set_read_timeout(None)?;
         Ok(worker)
     }

@@ -11,7 +11,7 @@ use libc::{c_int, c_void};
 
 use crate::thread_mode::is_simulated;
 
-/// Fits into the 39 bits of the smallest address space of a 64-bit Linux.
+/// The heap's address. It fits into 39 bits, the smallest address space on 64-bit Linux.
 const HEAP_START: usize = 0x20_0000_0000;
 const HEAP_END: usize = HEAP_START + (16 << 30);
 /// The size of the header before each allocation: the block's address, and log2 of its size.
@@ -33,7 +33,7 @@ unsafe extern "C" {
 pub(crate) fn reserve_heap() -> io::Result<()> {
     let access = libc::PROT_READ | libc::PROT_WRITE;
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
-    // SAFETY: without MAP_FIXED, it replaces no mapping.
+    // SAFETY: without MAP_FIXED, `mmap` replaces no mapping.
     if unsafe { libc::mmap(HEAP_START as _, HEAP_END - HEAP_START, access, flags, -1, 0) } as usize
         != HEAP_START
     {
@@ -64,7 +64,7 @@ unsafe fn allocate(len: usize, align: usize) -> (*mut c_void, bool) {
     (memory as _, reused != 0)
 }
 
-/// Returns the header of memory that belongs to this heap.
+/// Returns the header of `memory`, or `None` if `memory` does not belong to this heap.
 unsafe fn header(memory: *mut c_void) -> Option<[usize; 2]> {
     let is_ours = (HEAP_START..NEXT_UNUSED.load(Relaxed)).contains(&(memory as usize));
     if is_ours { Some(*memory.cast::<[usize; 2]>().sub(1)) } else { None }

@@ -61,16 +61,17 @@ pub(crate) fn await_exit(thread: i32) {
     }
 }
 
-/// Ends the process without running any of its code.
+/// Ends the process at once, without destructors or exit handlers.
 pub(crate) fn exit(code: i32) -> ! {
-    // SAFETY: it has no preconditions.
+    // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(code) }
 }
 
 /// Runs `child` in a forked process, and returns its exit status.
-pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
+pub(crate) fn run_in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
     let mut status = 0;
-    // SAFETY: in a worker, the only other thread is the test harness, which waits without a lock.
+    // SAFETY: in a worker, the only other thread is the test harness, which holds no lock while it
+    // waits.
     match unsafe { libc::fork() } {
         0 => {
             end_with_parent();
@@ -85,9 +86,11 @@ pub(crate) fn in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus> {
 }
 
 /// Keeps this thread and the threads that it spawns on one core, where a woken thread does not
-/// preempt its waker. A switch is then several times as fast. This affects only the speed.
+/// preempt its waker. A thread switch is then several times as fast as otherwise. This affects only
+/// the speed.
 pub(crate) fn stay_on_one_core() {
-    // SAFETY: all zeroes are an empty set and the priority 0; the pointers are valid.
+    // SAFETY: zeroed memory is a valid empty CPU set, and a valid priority of 0; the pointers are
+    // valid.
     unsafe {
         let mut cores = std::mem::zeroed();
         let core = libc::sched_getcpu();
@@ -103,7 +106,7 @@ pub(crate) fn stay_on_one_core() {
 
 /// Kills this process when the thread that has started it ends.
 fn end_with_parent() {
-    // SAFETY: it takes numbers.
+    // SAFETY: this `prctl` call takes no pointers.
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
 }
 
@@ -111,7 +114,7 @@ fn end_with_parent() {
 pub(crate) fn prepare_worker(command: &mut Command) {
     let prepare = || {
         end_with_parent();
-        // SAFETY: it takes a number.
+        // SAFETY: `personality` takes no pointers.
         unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
         Ok(())
     };

@@ -1,8 +1,9 @@
 //! The functions of libc that are replaced. A program's own definition wins over the library's.
 //!
-//! Each converts its pointers, and leaves the rest to [`calls`] and the kernel. For a thread that
-//! is not simulated, and for a real descriptor, it calls the real function. The variadic functions
-//! are declared with their longest list of arguments, which are all passed in registers.
+//! Each function converts its pointers, and leaves the rest to [`calls`] and the kernel. For a
+//! thread that is not simulated, and for a real descriptor, it calls the real function. The
+//! variadic functions are declared with their longest list of arguments, which are all passed in
+//! registers.
 
 use std::ffi::CStr;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -46,7 +47,8 @@ replace! {
         });
         let start = Box::into_raw(Box::new((park_futex, run, arg))).cast();
         let error = real!(pthread_create(
-            id => *mut pthread_t, options => usize, begin => StartRoutine, start => *mut c_void
+            id => *mut pthread_t, options => usize, thread_main => StartRoutine,
+            start => *mut c_void
         ) -> c_int);
         kernel::with(|kernel| match error {
             0 => kernel.threads[thread].pthread = *id as usize,
@@ -58,7 +60,7 @@ replace! {
     fn pthread_join(id: pthread_t, result: usize) -> c_int, if { threads::join(id as usize); false } => Ok(0);
     fn pthread_setname_np(id: pthread_t, name: *const c_char) -> c_int, if id == libc::pthread_self() => {
         let name = CStr::from_ptr(name).to_string_lossy().into_owned();
-        kernel::with(|kernel| _ = kernel.thread().name.get_or_insert(name));
+        kernel::with(|kernel| _ = kernel.current_thread().name.get_or_insert(name));
         Ok(0)
     };
     fn sched_yield() -> c_int, if true => { threads::yield_now(); Ok(0) };
@@ -67,8 +69,8 @@ replace! {
         libc::SYS_futex => futex(a, b as c_int, c as u32, d as _),
         _ => Ok(calls::fill_random(bytes_mut(a as _, b))),
     };
-    // All processes share one pid. Otherwise a guard that the scenario inspects would report a
-    // fork.
+    // All processes share one pid. Otherwise a guard would see another pid when the scenario
+    // inspects it, and would report a fork.
     fn getpid() -> c_int, if true => Ok(100);
     fn getrandom(into: *mut u8, len: usize, flags: c_uint) -> isize, if true => {
         Ok(calls::fill_random(bytes_mut(into, len)))
@@ -83,22 +85,26 @@ replace! {
         Ok(0)
     };
     fn nanosleep(time: *const timespec, left: usize) -> c_int, if true => {
-        calls::sleep(calls::deadline(nanos(time), None));
+        calls::sleep(calls::deadline(timespec_nanos(time), None));
         Ok(0)
     };
     fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, left: usize) -> c_int, if true => {
         let absolute_on = if flags == 0 { None } else { Some(clock_kind(clock)) };
-        calls::sleep(calls::deadline(nanos(time), absolute_on));
+        calls::sleep(calls::deadline(timespec_nanos(time), absolute_on));
         Ok(0)
     };
 
     // ---- descriptors ----
 
     fn close(fd: c_int) -> c_int, if fd >= FIRST_FD => kernel::with(|kernel| kernel.close(fd)).map(|()| 0);
-    fn fcntl(fd: c_int, command: c_int, arg: usize) -> c_int, if fd >= FIRST_FD => control(fd, command, arg);
-    fn fcntl64(fd: c_int, command: c_int, arg: usize) -> c_int, if fd >= FIRST_FD => control(fd, command, arg);
+    fn fcntl(fd: c_int, command: c_int, arg: usize) -> c_int,
+    if fd >= FIRST_FD => simulated_fcntl(fd, command, arg);
+    fn fcntl64(fd: c_int, command: c_int, arg: usize) -> c_int,
+    if fd >= FIRST_FD => simulated_fcntl(fd, command, arg);
     fn ioctl(fd: c_int, request: libc::Ioctl, arg: *const c_int) -> c_int, if fd >= FIRST_FD => match request {
-        libc::FIONBIO => control(fd, libc::F_SETFL, if *arg == 0 { 0 } else { libc::O_NONBLOCK as usize }),
+        libc::FIONBIO => simulated_fcntl(
+            fd, libc::F_SETFL, if *arg == 0 { 0 } else { libc::O_NONBLOCK as usize }
+        ),
         _ => Err(EINVAL),
     };
     fn read(fd: c_int, into: *mut u8, len: usize) -> isize, if fd >= FIRST_FD => {
@@ -108,7 +114,7 @@ replace! {
         calls::read(fd, bytes_mut(into, len), flags)
     };
     fn readv(fd: c_int, parts: *const iovec, count: c_int) -> isize, if fd >= FIRST_FD => {
-        calls::read(fd, first_part(parts, count as usize), 0)
+        calls::read(fd, first_nonempty_buffer(parts, count as usize), 0)
     };
     fn write(fd: c_int, from: *mut u8, len: usize) -> isize, if fd >= FIRST_FD || fd == 1 || fd == 2 => {
         let bytes = bytes(from, len);
@@ -118,10 +124,10 @@ replace! {
         calls::write(fd, bytes(from, len), flags)
     };
     fn writev(fd: c_int, parts: *const iovec, count: c_int) -> isize, if fd >= FIRST_FD => {
-        calls::write(fd, &all_parts(parts, count as usize), 0)
+        calls::write(fd, &concat_buffers(parts, count as usize), 0)
     };
     fn sendmsg(fd: c_int, message: *const msghdr, flags: c_int) -> isize, if fd >= FIRST_FD => {
-        calls::write(fd, &all_parts((*message).msg_iov, (*message).msg_iovlen), flags)
+        calls::write(fd, &concat_buffers((*message).msg_iov, (*message).msg_iovlen), flags)
     };
 
     // ---- readiness ----
@@ -177,14 +183,16 @@ replace! {
         Ok(0)
     };
     fn getpeername(fd: c_int, into: *mut sockaddr, len: *mut socklen_t) -> c_int, if fd >= FIRST_FD => {
-        kernel::with(|kernel| kernel.connected(fd)).map_err(|_| ENOTCONN)?;
+        kernel::with(|kernel| kernel.check_connected(fd)).map_err(|_| ENOTCONN)?;
         write_address(kernel::with(|kernel| kernel.peer_address(fd))?, into, len);
         Ok(0)
     };
     // Only the timeouts have an effect.
     fn setsockopt(fd: c_int, level: c_int, name: c_int, value: *const timeval, len: socklen_t) -> c_int,
-    if fd >= FIRST_FD => with_timeout(fd, level, name, |timeout| {
-        let time = nanos(&timespec { tv_sec: (*value).tv_sec, tv_nsec: (*value).tv_usec * 1000 });
+    if fd >= FIRST_FD => with_timeout_option(fd, level, name, |timeout| {
+        let time = timespec_nanos(&timespec {
+            tv_sec: (*value).tv_sec, tv_nsec: (*value).tv_usec * 1000
+        });
         *timeout = if time == 0 { NEVER } else { time };
     });
     // Apart from the timeouts and `SO_ERROR`, all options read as zero.
@@ -194,12 +202,12 @@ replace! {
         if level == libc::SOL_SOCKET && name == libc::SO_ERROR {
             into.cast::<c_int>().write_unaligned(kernel::with(|kernel| kernel.socket_error(fd)));
         }
-        with_timeout(fd, level, name, |&mut time| if time != NEVER {
+        with_timeout_option(fd, level, name, |&mut time| if time != NEVER {
             let time = timeval { tv_sec: (time / SECOND) as _, tv_usec: (time % SECOND / 1000) as _ };
             into.cast::<timeval>().write_unaligned(time);
         })
     };
-    // It never asks a name server.
+    // This function never asks a name server.
     fn getaddrinfo(name: *const c_char, port: usize, hints: *const addrinfo, found: usize) -> c_int, if true => {
         let is_localhost = !name.is_null() && CStr::from_ptr(name) == c"localhost";
         let name = if is_localhost { c"127.0.0.1".as_ptr() } else { name };
@@ -220,14 +228,14 @@ unsafe extern "C" {
     fn __cxa_thread_atexit_impl(run: extern "C" fn(usize), arg: usize, library: usize) -> c_int;
 }
 
-unsafe extern "C-unwind" fn begin(start: *mut c_void) -> *mut c_void {
+unsafe extern "C-unwind" fn thread_main(start: *mut c_void) -> *mut c_void {
     extern "C" fn end(_: usize) {
-        threads::end();
+        threads::on_thread_exit();
     }
     let start = start.cast::<(&'static AtomicU32, StartRoutine, *mut c_void)>();
-    threads::begin((*start).0);
+    threads::on_thread_start((*start).0);
     let (_, run, arg) = *Box::from_raw(start);
-    // Registered first, so that it runs last: after the destructors of the thread-locals.
+    // Register `end` first, so that it runs last: after the destructors of the thread-locals.
     __cxa_thread_atexit_impl(end, 0, end as *const () as usize);
     run(arg)
 }
@@ -247,7 +255,7 @@ unsafe fn futex(address: usize, op: c_int, value: u32, time: *const timespec) ->
     if AtomicU32::from_ptr(address as _).load(Ordering::Relaxed) != value {
         return Err(EAGAIN);
     }
-    calls::futex_wait(address, calls::deadline(nanos(time), clock_kind))
+    calls::futex_wait(address, calls::deadline(timespec_nanos(time), clock_kind))
 }
 
 fn clock_kind(clock: c_int) -> ClockKind {
@@ -255,7 +263,7 @@ fn clock_kind(clock: c_int) -> ClockKind {
     if is_wall { ClockKind::Wall } else { ClockKind::Monotonic }
 }
 
-unsafe fn nanos(time: *const timespec) -> Nanos {
+unsafe fn timespec_nanos(time: *const timespec) -> Nanos {
     let Some(time) = time.as_ref() else { return NEVER };
     (time.tv_sec.max(0) as u64).saturating_mul(SECOND).saturating_add(time.tv_nsec as u64)
 }
@@ -264,9 +272,9 @@ fn open(file: File, is_nonblocking: bool) -> Result<usize> {
     Ok(kernel::with(|kernel| kernel.open(file, is_nonblocking)) as usize)
 }
 
-fn control(fd: c_int, command: c_int, arg: usize) -> Result<usize> {
-    // `std` aborts if this fails for a descriptor that it owns, such as a descriptor of a killed
-    // process.
+fn simulated_fcntl(fd: c_int, command: c_int, arg: usize) -> Result<usize> {
+    // These commands succeed even on a closed descriptor, such as one of a killed process. `std`
+    // aborts if they fail for a descriptor that it owns.
     if matches!(command, libc::F_GETFD | libc::F_SETFD) {
         return Ok(0);
     }
@@ -276,15 +284,15 @@ fn control(fd: c_int, command: c_int, arg: usize) -> Result<usize> {
         match command {
             libc::F_GETFL => return Ok(if descriptor.is_nonblocking { nonblocking } else { 0 }),
             libc::F_SETFL => descriptor.is_nonblocking = arg & nonblocking != 0,
-            libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => descriptor.handles += 1,
+            libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => descriptor.ref_count += 1,
             _ => return Err(EINVAL),
         }
         Ok(if command == libc::F_SETFL { 0 } else { fd as usize })
     })
 }
 
-/// Calls `act` if a socket's option is one of its timeouts.
-fn with_timeout(
+/// If the socket option is the read or write timeout, calls `act` with that timeout.
+fn with_timeout_option(
     fd: c_int,
     level: c_int,
     name: c_int,
@@ -309,12 +317,12 @@ unsafe fn bytes_mut<'a>(start: *mut u8, len: usize) -> &'a mut [u8] {
     if len == 0 { &mut [] } else { slice::from_raw_parts_mut(start, len) }
 }
 
-unsafe fn first_part<'a>(parts: *const iovec, count: usize) -> &'a mut [u8] {
+unsafe fn first_nonempty_buffer<'a>(parts: *const iovec, count: usize) -> &'a mut [u8] {
     let part = (0..count).map(|at| *parts.add(at)).find(|part| part.iov_len > 0);
     part.map_or(&mut [], |part| bytes_mut(part.iov_base.cast(), part.iov_len))
 }
 
-unsafe fn all_parts(parts: *const iovec, count: usize) -> Vec<u8> {
+unsafe fn concat_buffers(parts: *const iovec, count: usize) -> Vec<u8> {
     let parts = (0..count).map(|at| *parts.add(at));
     parts.flat_map(|part| bytes(part.iov_base.cast(), part.iov_len)).copied().collect()
 }
