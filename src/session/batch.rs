@@ -11,9 +11,9 @@ use crate::session::failure::Failure;
 /// The outcomes of the requests of one batch.
 #[derive(Debug, Default)]
 pub(crate) struct BatchReplies {
-    answers: Vec<StoredReply>,
+    replies: Vec<StoredReply>,
     bodies: Buffer,
-    /// The failure of the requests that have no reply.
+    /// Why the remaining requests got no reply.
     failure: Option<Failure>,
 }
 
@@ -21,7 +21,8 @@ pub(crate) struct BatchReplies {
 struct StoredReply {
     zxid: i64,
     result: Result<i32, Box<Failure>>,
-    /// The end of this reply in `bodies`. It starts where the previous reply ends.
+    /// The offset in `bodies` at which this reply ends. The reply starts where the previous reply
+    /// ends.
     end: usize,
 }
 
@@ -34,23 +35,23 @@ pub(crate) enum BatchOutcome<'a> {
 
 impl BatchReplies {
     pub(crate) fn with_capacity(requests: usize) -> Self {
-        Self { answers: Vec::with_capacity(requests), ..Self::default() }
+        Self { replies: Vec::with_capacity(requests), ..Self::default() }
     }
 
     /// Adds the reply to the next request.
     pub(crate) fn push(&mut self, code: i32, zxid: i64, body: &[u8]) {
         self.bodies.extend_from_slice(body);
-        self.answers.push(StoredReply { zxid, result: Ok(code), end: self.bodies.len() });
+        self.replies.push(StoredReply { zxid, result: Ok(code), end: self.bodies.len() });
     }
 
     /// Records that the next request was answered, but that its reply is unusable.
     pub(crate) fn push_failed(&mut self, failure: Failure) {
         let result = Err(Box::new(failure));
-        self.answers.push(StoredReply { zxid: 0, result, end: self.bodies.len() });
+        self.replies.push(StoredReply { zxid: 0, result, end: self.bodies.len() });
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.answers.len()
+        self.replies.len()
     }
 
     /// Records that the remaining requests get no reply.
@@ -62,7 +63,7 @@ impl BatchReplies {
     /// never sent have failed too.
     pub(crate) fn each(&self) -> impl Iterator<Item = BatchOutcome<'_>> {
         let mut start = 0;
-        let answered = self.answers.iter().map(move |answered| {
+        let answered = self.replies.iter().map(move |answered| {
             let from = std::mem::replace(&mut start, answered.end);
             match &answered.result {
                 Ok(code) => BatchOutcome::Reply {

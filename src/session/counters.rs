@@ -1,8 +1,8 @@
 //! The counters behind [`Client::stats`](crate::Client::stats).
 //!
-//! Only the IO thread writes a [`IoCounter`], with a plain load and store. Any thread reads it at any
-//! time. A request is counted before its outcome is delivered, so its caller always sees the new
-//! count.
+//! Only the IO thread writes an [`IoCounter`], with a plain load and store. Any thread reads it at
+//! any time. A request is counted before its outcome is delivered, so its caller always sees the
+//! new count.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -49,7 +49,8 @@ impl RequestOutcome {
         }
     }
 
-    /// These replies have their error code in the body.
+    /// Returns the outcome of a multi or an addWatch, whose replies have their error code in the
+    /// body.
     fn of_body(op: OpCode, body: &[u8]) -> Self {
         Self::of_code(match op {
             OpCode::Multi => multi::refusal_code(body).unwrap_or(Code::Ok),
@@ -74,7 +75,7 @@ impl std::fmt::Display for RequestOutcome {
     }
 }
 
-/// A number that only the IO thread changes.
+/// A counter that only the IO thread changes.
 #[derive(Debug, Default)]
 pub(crate) struct IoCounter(AtomicU64);
 
@@ -90,8 +91,8 @@ impl IoCounter {
     }
 }
 
-/// A number that any thread changes. It counts only rare events, because an atomic addition is
-/// slower.
+/// A counter that any thread may increment. Use it only for rare events: its atomic addition is
+/// slower than [`IoCounter::add`].
 #[derive(Debug, Default)]
 pub(crate) struct CallerCounter(AtomicU64);
 
@@ -125,7 +126,7 @@ pub(crate) struct Counters {
 #[derive(Default)]
 pub(crate) struct OperationCounters {
     outcomes: [IoCounter; RequestOutcome::Unsent as usize + 1],
-    /// See [`bucket_end_us`].
+    /// The number of replies in each latency bucket; see [`bucket_end_us`].
     pub(crate) buckets: [IoCounter; BUCKETS],
     pub(crate) sum_us: IoCounter,
 }
@@ -146,13 +147,13 @@ impl OperationCounters {
 impl Counters {
     /// Counts requests that ended without a reply.
     pub(crate) fn unanswered(&self, op: OpCode, outcome: RequestOutcome, count: u32) {
-        if let Some(counters) = self.of(op) {
+        if let Some(counters) = self.of_operation(op) {
             counters.add(outcome, count.into());
         }
     }
 
     #[inline]
-    fn of(&self, op: OpCode) -> Option<&OperationCounters> {
+    fn of_operation(&self, op: OpCode) -> Option<&OperationCounters> {
         self.operations.get(usize::from(*OPERATION_INDICES.get(usize::from(op as u8))?))
     }
 }
@@ -207,7 +208,7 @@ impl Recorder {
             return;
         };
         let latency_us = replied.saturating_duration_since(sent).as_micros() as u64;
-        let Some(counters) = self.counters.of(op) else { return };
+        let Some(counters) = self.counters.of_operation(op) else { return };
         counters.add(outcome, count);
         counters.sum_us.add(latency_us.wrapping_mul(count));
         if let Some(bucket) = counters.buckets.get(bucket_of(latency_us)) {
@@ -269,8 +270,8 @@ fn bucket_of(latency_us: u64) -> usize {
     (doublings as usize).min(BUCKETS - 1)
 }
 
-/// The highest bound is 16.8 s. A connection with the default timeout never stays silent for that
-/// long.
+/// The number of latency buckets. The highest bound is 16.8 s. A connection with the default
+/// timeout never stays silent for that long.
 pub(crate) const BUCKETS: usize = 20;
 const FIRST_BUCKET_END_US: u64 = 64;
 
@@ -309,9 +310,9 @@ mod tests {
         }
         recorder.flush();
         recorder.flush();
-        let create = recorder.counters.of(OpCode::Create).unwrap();
+        let create = recorder.counters.of_operation(OpCode::Create).unwrap();
         assert_eq!((create.get(ok), create.get(refused), create.sum_us.get()), (3, 1, 28_000));
         assert_eq!([4_000, 10_000].map(|us| create.buckets[bucket_of(us)].get()), [2, 2]);
-        assert_eq!(recorder.counters.of(OpCode::Delete).unwrap().get(refused), 1);
+        assert_eq!(recorder.counters.of_operation(OpCode::Delete).unwrap().get(refused), 1);
     }
 }

@@ -35,7 +35,7 @@ enum DigestStage {
 }
 
 impl DigestMd5 {
-    /// `nonce` consists of letters and digits.
+    /// Creates an exchange. `nonce` must consist of letters and digits.
     pub(crate) fn new(user: String, password: Secret, nonce: String) -> Self {
         Self { user, password, nonce, stage: DigestStage::Started }
     }
@@ -45,11 +45,11 @@ impl DigestMd5 {
         let Challenge { realm, nonce } = Challenge::parse(challenge)?;
         let Self { user, password, nonce: client_nonce, .. } = self;
         let mut identity = Secret::default();
-        push_hashed(&mut identity, user.as_bytes());
+        push_hash_input(&mut identity, user.as_bytes());
         identity.push(b":");
-        push_hashed(&mut identity, realm.as_bytes());
+        push_hash_input(&mut identity, realm.as_bytes());
         identity.push(b":");
-        push_hashed(&mut identity, password.expose());
+        push_hash_input(&mut identity, password.expose());
         let mut first = Secret::from(&md5::compute(identity.expose()).0);
         first.push(format!(":{nonce}:{client_nonce}").as_bytes());
         let first = md5_hex(first.expose());
@@ -66,7 +66,7 @@ impl DigestMd5 {
         Ok(answer.into())
     }
 
-    fn refused(&self, code: Code) -> ConnectError {
+    fn refusal_error(&self, code: Code) -> ConnectError {
         let user = &self.user;
         match self.stage {
             DigestStage::Started if code == Code::AuthFailed => {
@@ -98,7 +98,7 @@ impl Mechanism for DigestMd5 {
     }
 
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
-        let token = reply.map_err(|code| self.refused(code))?;
+        let token = reply.map_err(|code| self.refusal_error(code))?;
         match (&self.stage, token) {
             (DigestStage::Started, None) => Err(unavailable()),
             (DigestStage::Started, Some(challenge)) => {
@@ -116,7 +116,7 @@ impl Mechanism for DigestMd5 {
             }
             // With `zookeeper.allowSaslFailedClients`, the server answers a wrong password this
             // way, and serves the client without knowing who it is.
-            (DigestStage::Proving { .. }, None) => Err(self.refused(Code::Ok)),
+            (DigestStage::Proving { .. }, None) => Err(self.refusal_error(Code::Ok)),
         }
     }
 }
@@ -137,7 +137,7 @@ struct Challenge {
 impl Challenge {
     /// Parses `name=value,name="value",…`.
     fn parse(token: &[u8]) -> Result<Self, String> {
-        if token.len() > MAX_CHALLENGE {
+        if token.len() > MAX_CHALLENGE_LEN {
             return Err(format!("{} bytes", token.len()));
         }
         let text = std::str::from_utf8(token).map_err(|_| "not UTF-8")?;
@@ -221,7 +221,7 @@ const UNQUOTABLE: fn(char) -> bool = |c| c == '"' || c == '\\' || c.is_control()
 
 /// Appends a part of the hash input. Text is converted to ISO 8859-1 if all its characters fit;
 /// other input is appended unchanged.
-fn push_hashed(out: &mut Secret, part: &[u8]) {
+fn push_hash_input(out: &mut Secret, part: &[u8]) {
     let latin = |c: char| u8::try_from(u32::from(c));
     match std::str::from_utf8(part) {
         Ok(text) if text.chars().all(|c| latin(c).is_ok()) => {
@@ -238,8 +238,8 @@ fn md5_hex(bytes: &[u8]) -> String {
 /// The `digest-uri`. `ZooKeeperSaslServer` and its clients use this value for every server.
 const SERVICE: &str = "zookeeper/zk-sasl-md5";
 
-/// The limit of RFC 2831.
-const MAX_CHALLENGE: usize = 2048;
+/// The largest challenge that RFC 2831 allows, in bytes.
+const MAX_CHALLENGE_LEN: usize = 2048;
 
 #[cfg(test)]
 mod tests {
@@ -301,7 +301,7 @@ mod tests {
     fn name_and_password_are_hashed_each_for_itself() {
         let hashed = |part: &[u8]| {
             let mut out = Secret::default();
-            push_hashed(&mut out, part);
+            push_hash_input(&mut out, part);
             out.expose().to_vec()
         };
         assert_eq!(hashed("zoë".as_bytes()), b"zo\xeb");

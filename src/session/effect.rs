@@ -12,9 +12,10 @@ use crate::session::watches::WatchId;
 /// What the IO thread has to do.
 #[derive(Debug)]
 pub(crate) enum Effect<T, W> {
-    /// A request, or `count` requests, ended. `armed` is the watch that the request set.
+    /// A request or a batch has ended; `count` is the number of requests. `armed` is the watch that
+    /// the request has set, if any.
     Done { token: T, outcome: Outcome, count: u32, armed: Option<(Arc<str>, WatchId)> },
-    /// The connection was lost before the server can have received this request. It can be sent
+    /// The connection was lost before this request was fully written, so the request can be sent
     /// again.
     Unsent(Request<T, W>),
     /// A watch has an event. `last` is true if this is the watch's last event.
@@ -25,7 +26,7 @@ pub(crate) enum Effect<T, W> {
     Publish(SessionState),
     /// Report the state to the listeners.
     Announce(SessionState),
-    /// Warn that the paths of the session's ephemeral nodes have this size; see `ephemerals.rs`.
+    /// Warn that the session's ephemeral paths take `bytes` bytes in total; see `ephemerals.rs`.
     ManyEphemerals { bytes: usize },
 }
 
@@ -52,7 +53,7 @@ pub(crate) enum Disconnect {
     /// reads.
     NoMultiRead,
     /// The server requires a login, and the caller may still add credentials. The next connection
-    /// waits for them.
+    /// waits for those credentials.
     AwaitsLogin,
     /// The server has confirmed the end of the session.
     Closed,

@@ -16,15 +16,20 @@ use crate::session::merge::outgoing::split_frame;
 #[derive(Debug, Default)]
 pub(crate) struct Ephemerals {
     /// The bytes that were added since the server was last asked.
-    added: usize,
+    added_bytes: usize,
     has_warned: bool,
 }
 
 impl Ephemerals {
-    /// Adds the ephemeral paths that these requests create. Returns whether to ask the server for
-    /// the real size after them.
+    /// Adds the ephemeral paths that these requests create. Returns true if the client should then
+    /// ask the server for the real total size.
     #[inline]
-    pub(crate) fn count(&mut self, op: OpCode, mut frames: &[u8], limit: usize) -> bool {
+    pub(crate) fn add_created_paths(
+        &mut self,
+        op: OpCode,
+        mut frames: &[u8],
+        limit: usize,
+    ) -> bool {
         if !matches!(op, OpCode::Create | OpCode::Create2 | OpCode::Multi) || self.has_warned {
             return false;
         }
@@ -34,11 +39,11 @@ impl Ephemerals {
             let mut body = Reader::new(frame.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
             let added =
                 if op == OpCode::Multi { bytes_of_multi(body) } else { bytes_of_create(&mut body) };
-            self.added += added.unwrap_or(0);
+            self.added_bytes += added.unwrap_or(0);
         }
-        let is_due = self.added > limit / 8;
+        let is_due = self.added_bytes > limit / 8;
         if is_due {
-            self.added = 0;
+            self.added_bytes = 0;
         }
         is_due
     }
@@ -50,7 +55,7 @@ impl Ephemerals {
     }
 }
 
-/// Reads a create, and returns how many bytes it adds.
+/// Decodes a create request, and returns how many bytes it adds to the list of ephemeral paths.
 fn bytes_of_create(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
     let path = r.buffer()?.unwrap_or_default();
     r.buffer()?;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::proto::opcode::OpCode;
 use crate::session::hosts::Host;
 
-/// A feature that is tried once per session.
+/// A feature that old servers lack. After one refusal, the session does not try it again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ServerFeature {
     /// Since 3.5.1.
@@ -28,10 +28,11 @@ pub(crate) enum ServerFeature {
 pub(crate) struct MissingFeatures {
     /// One bit for each [`ServerFeature`] that was refused in this session.
     pub(crate) in_session: u8,
-    /// multi_read is tried in each handshake, so it is remembered for each host.
+    /// The hosts that lack multi_read. Each connection probes for multi_read, so this record is per
+    /// host and not per session.
     pub(crate) multi_read: OldServers,
-    /// The opcodes at which Keeper has closed the connection, each with the time until which it is
-    /// not sent.
+    /// The opcodes that made Keeper close the connection, each with the time until which the client
+    /// does not send that opcode.
     unanswered: Vec<(OpCode, Instant)>,
 }
 
@@ -59,8 +60,8 @@ impl MissingFeatures {
         self.unanswered.push((op, now + UNANSWERED_TTL));
     }
 
-    /// Whether Keeper has recently closed the connection at `op`, so that sending it again would
-    /// probably lose the session.
+    /// Whether Keeper has recently closed the connection instead of answering `op`. If so, sending
+    /// `op` again would probably lose the session.
     #[inline]
     pub(crate) fn is_unanswered(&self, op: OpCode, now: Instant) -> bool {
         self.unanswered.iter().any(|(of, until)| *of == op && now < *until)
@@ -87,7 +88,7 @@ struct OldServer {
 /// Why a server seems not to support multi_read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// The server has refused it, or has closed two connections instead of answering.
+    /// The server has refused multi_read, or has closed two connections instead of answering.
     Strong,
     /// The server has closed one connection instead of answering, which may have another cause.
     Weak,
@@ -117,7 +118,7 @@ impl OldServers {
     }
 }
 
-/// How long an opcode is not sent after Keeper has closed the connection at it.
+/// How long the client avoids an opcode that made Keeper close the connection.
 const UNANSWERED_TTL: Duration = Duration::from_secs(60);
 
 /// How long a server counts as lacking multi_read.

@@ -13,40 +13,41 @@ use std::time::{Duration, Instant};
 /// The timers of one connection. They read no clock, and use only the `now` that is passed in.
 #[derive(Clone, Debug)]
 pub(crate) struct Heartbeat {
-    /// T/8, 2T/3 and 2T. They are needed in every turn, so they are calculated once.
-    ping_after: Duration,
-    dead_after: Duration,
-    broken_after: Duration,
+    /// These three durations are T/8, 2T/3 and 2T. Every turn of the IO loop needs them, so they
+    /// are calculated once.
+    ping_interval: Duration,
+    max_silence: Duration,
+    max_time_without_progress: Duration,
     last_read: Instant,
     next_ping: Instant,
-    /// The time at which a whole frame, or a large part of a frame, last arrived, and the number of
-    /// bytes since then.
+    /// The time at which a whole frame, or a large part of a frame, last arrived.
     last_progress: Instant,
+    /// The number of bytes that have arrived since `last_progress`.
     partial_frame_bytes: usize,
     /// The times at which the unanswered pings were written, oldest first. Their replies may be
     /// queued behind megabytes of other replies, while the server still expects heartbeats. So
     /// pings continue while earlier pings are unanswered.
-    pings: VecDeque<Instant>,
+    unanswered_pings: VecDeque<Instant>,
 }
 
 impl Heartbeat {
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
-        let ping_after = MAX_PING_INTERVAL.min(timeout / 8);
+        let ping_interval = MAX_PING_INTERVAL.min(timeout / 8);
         Self {
-            ping_after,
-            dead_after: timeout * 2 / 3,
-            broken_after: timeout * 2,
+            ping_interval,
+            max_silence: timeout * 2 / 3,
+            max_time_without_progress: timeout * 2,
             last_read: now,
-            next_ping: now + ping_after,
+            next_ping: now + ping_interval,
             last_progress: now,
             partial_frame_bytes: 0,
-            pings: VecDeque::new(),
+            unanswered_pings: VecDeque::new(),
         }
     }
 
     /// Notes received bytes. Any byte counts: a large reply that arrives slowly must not end its
     /// own connection.
-    pub(crate) fn read(&mut self, n: usize, now: Instant) {
+    pub(crate) fn on_bytes_received(&mut self, n: usize, now: Instant) {
         self.last_read = now;
         self.partial_frame_bytes = self.partial_frame_bytes.saturating_add(n);
         if self.partial_frame_bytes >= MIN_PROGRESS_BYTES {
@@ -64,7 +65,7 @@ impl Heartbeat {
 
     /// Restarts the heartbeat interval at `from`.
     pub(crate) fn restart_interval(&mut self, from: Instant) {
-        self.next_ping = from + self.ping_after;
+        self.next_ping = from + self.ping_interval;
     }
 
     pub(crate) fn is_ping_due(&self, now: Instant) -> bool {
@@ -72,14 +73,14 @@ impl Heartbeat {
     }
 
     pub(crate) fn on_ping_sent(&mut self, now: Instant) {
-        self.pings.push_back(now);
+        self.unanswered_pings.push_back(now);
         self.restart_interval(now);
     }
 
     /// Notes the reply to the oldest ping, and returns the time at which that ping was written.
     /// Returns `None` if no ping was outstanding.
     pub(crate) fn on_pong(&mut self) -> Option<Instant> {
-        self.pings.pop_front()
+        self.unanswered_pings.pop_front()
     }
 
     pub(crate) fn is_dead(&self, now: Instant) -> bool {
@@ -92,15 +93,15 @@ impl Heartbeat {
     }
 
     fn dead_at(&self) -> Instant {
-        (self.last_read + self.dead_after).min(self.last_progress + self.broken_after)
+        (self.last_read + self.max_silence).min(self.last_progress + self.max_time_without_progress)
     }
 }
 
 /// The longest heartbeat interval. Firewalls silently drop connections that stay idle.
 const MAX_PING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A connection that receives this many bytes of a frame within two session timeouts is slow; with
-/// fewer bytes it is broken.
+/// If a frame is still incomplete after two session timeouts, and fewer than this many bytes of it
+/// have arrived in that time, the connection counts as broken.
 const MIN_PROGRESS_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
@@ -142,7 +143,7 @@ mod tests {
         let start = Instant::now();
         let mut heartbeat = Heartbeat::new(T, start);
         heartbeat.on_ping_sent(start + ms(1_000));
-        heartbeat.read(1, start + ms(1_900));
+        heartbeat.on_bytes_received(1, start + ms(1_900));
         assert!(!heartbeat.is_dead(start + ms(3_800)));
         assert!(heartbeat.is_dead(start + ms(3_900)));
     }
@@ -157,7 +158,7 @@ mod tests {
                 if died.is_none() && heartbeat.is_dead(start + ms(at)) {
                     died = Some(at);
                 }
-                heartbeat.read(step, start + ms(at));
+                heartbeat.on_bytes_received(step, start + ms(at));
             }
             assert_eq!(died, dies_at, "{step} bytes a second");
         }
@@ -167,11 +168,11 @@ mod tests {
     fn earlier_frames_do_not_count_as_progress_of_an_endless_frame() {
         let start = Instant::now();
         let mut heartbeat = Heartbeat::new(T, start);
-        heartbeat.read(MIN_PROGRESS_BYTES - 1, start);
+        heartbeat.on_bytes_received(MIN_PROGRESS_BYTES - 1, start);
         heartbeat.on_frame(start);
         for at in (0..6_000).step_by(500) {
             assert!(!heartbeat.is_dead(start + ms(at)));
-            heartbeat.read(1, start + ms(at));
+            heartbeat.on_bytes_received(1, start + ms(at));
         }
         assert!(heartbeat.is_dead(start + ms(6_000)), "12 bytes in two timeouts");
     }
@@ -201,7 +202,7 @@ mod tests {
         let mut heartbeat = Heartbeat::new(T, start);
         for n in 1..10 {
             let now = start + ms(375 * n);
-            heartbeat.read(1, now);
+            heartbeat.on_bytes_received(1, now);
             heartbeat.on_frame(now);
             assert_eq!(heartbeat.deadline(), now);
             assert!(heartbeat.is_ping_due(now), "{n}");

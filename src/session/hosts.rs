@@ -2,8 +2,8 @@
 //! [search](crate::session::search) decides when the next server is tried.
 //!
 //! [`ConnectString`] is the parsed connect string, [`HostList`] goes through the hosts in random
-//! order, and [`ReconnectDelay`] spaces the attempts. None of them resolves a name or opens a socket.
-//! Names remain text, so that each attempt resolves them anew.
+//! order, and [`ReconnectDelay`] spaces the attempts. None of them resolves a name or opens a
+//! socket. Names remain text, so that each attempt resolves them anew.
 //!
 //! [`HostList::replace`] moves clients when the list of servers changes. Each client decides on its
 //! own, with probabilities that give each server the same share of all clients:
@@ -40,11 +40,12 @@ pub(crate) struct HostList {
     shuffle: bool,
     rng: Rng,
     /// The position of the server that [`HostList::next`] last returned.
-    current: Option<usize>,
+    current_index: Option<usize>,
     /// The position of the server that the client was last connected to.
-    last: Option<usize>,
-    /// Set from a change of the list until the next connection.
-    moving: Option<Rebalance>,
+    last_connected_index: Option<usize>,
+    /// The servers to move to after a change of the list. `None` if the client stays with its
+    /// server, or has connected since.
+    rebalance: Option<Rebalance>,
 }
 
 /// Which servers to try after a change of the list.
@@ -69,7 +70,14 @@ impl HostList {
         if shuffle {
             rng.shuffle(&mut hosts);
         }
-        Self { servers: hosts, shuffle, rng, current: None, last: None, moving: None }
+        Self {
+            servers: hosts,
+            shuffle,
+            rng,
+            current_index: None,
+            last_connected_index: None,
+            rebalance: None,
+        }
     }
 
     /// Returns the number of servers, which is at least 1.
@@ -84,30 +92,32 @@ impl HostList {
 
     /// Returns the server to try now.
     pub(crate) fn next(&mut self) -> Host {
-        if let Some(host) = self.moving.as_mut().and_then(|moving| moving.next(&mut self.rng)) {
-            self.current = self.position(&host);
+        if let Some(host) =
+            self.rebalance.as_mut().and_then(|rebalance| rebalance.next(&mut self.rng))
+        {
+            self.current_index = self.position(&host);
             return host;
         }
-        let next = match self.current {
+        let next = match self.current_index {
             Some(at) if at + 1 < self.servers.len() => at + 1,
             _ => 0,
         };
-        self.current = Some(next);
+        self.current_index = Some(next);
         self.servers.get(next).cloned().unwrap_or_default()
     }
 
     /// Notes that a session was established with `host`. The next round starts after it.
     pub(crate) fn connected(&mut self, host: &Host) {
-        self.current = self.position(host).or(self.current);
-        self.last = self.current;
-        self.moving = None;
+        self.current_index = self.position(host).or(self.current_index);
+        self.last_connected_index = self.current_index;
+        self.rebalance = None;
     }
 
-    /// Replaces the list, and returns whether the connection to `current` must be closed, so that
-    /// all servers get their share of the clients.
+    /// Replaces the list. Returns true if the client must leave `current`, so that all servers get
+    /// their share of the clients.
     ///
-    /// The session survives this, and [`HostList::next`] then prefers the servers to move to. Pass
-    /// `None` for `current` while there is no connection. An empty list changes nothing.
+    /// The session survives the move, and [`HostList::next`] then prefers the servers to move to.
+    /// Pass `None` for `current` while there is no connection. An empty list changes nothing.
     pub(crate) fn replace(&mut self, mut new: Vec<Host>, current: Option<&Host>) -> bool {
         if new.is_empty() {
             return false;
@@ -118,9 +128,13 @@ impl HostList {
         let own_host = match current {
             // The client is already moving, so treat it as connected to the server that it would
             // try next.
-            _ if self.moving.is_some() => self.next(),
+            _ if self.rebalance.is_some() => self.next(),
             Some(host) => host.clone(),
-            None => self.servers.get(self.last.unwrap_or(0)).cloned().unwrap_or_default(),
+            None => self
+                .servers
+                .get(self.last_connected_index.unwrap_or(0))
+                .cloned()
+                .unwrap_or_default(),
         };
         let is_own_host_kept = new.contains(&own_host);
         let before = self.servers.len();
@@ -138,21 +152,21 @@ impl HostList {
         } else {
             None
         };
-        self.current = match fresh_probability {
+        self.current_index = match fresh_probability {
             Some(_) => None,
             None => {
-                let host = self.current.and_then(|at| self.servers.get(at));
+                let host = self.current_index.and_then(|at| self.servers.get(at));
                 host.and_then(|host| new.iter().position(|other| other == host))
             }
         };
-        self.moving = fresh_probability.map(|fresh_probability| Rebalance {
+        self.rebalance = fresh_probability.map(|fresh_probability| Rebalance {
             old: old.into_iter(),
             fresh: fresh.into_iter(),
             fresh_probability,
         });
         self.servers = new;
-        self.last = self.current;
-        self.moving.is_some()
+        self.last_connected_index = self.current_index;
+        self.rebalance.is_some()
     }
 
     fn position(&self, host: &Host) -> Option<usize> {
@@ -161,7 +175,8 @@ impl HostList {
 }
 
 impl Rebalance {
-    /// Returns an old or a new server at random, or the remaining kind once the other is exhausted.
+    /// Chooses at random between an old and a new server. If no server of the chosen kind is left,
+    /// returns one of the other kind.
     fn next(&mut self, rng: &mut Rng) -> Option<Host> {
         if rng.f64() <= self.fresh_probability {
             self.fresh.next().or_else(|| self.old.next())
@@ -231,8 +246,9 @@ const BASE_DELAY: Duration = Duration::from_millis(50);
 /// time, and a single client makes at most two rounds per second.
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Servers without a quorum accept connections and close them at once. A client with five such
-/// servers must not make more attempts in total than a client with two.
+/// The longest delay grows by this time for each host. Servers without a quorum accept connections
+/// and close them at once. A client with five such servers must not make more attempts in total
+/// than a client with two.
 const DELAY_PER_HOST: Duration = Duration::from_millis(400);
 
 #[cfg(test)]

@@ -26,25 +26,25 @@ use crate::session::sasl::Mechanism;
 #[derive(Debug)]
 pub(crate) enum Owner<T> {
     User(T),
-    /// SetWatches. If the server refuses it, the server lacks watches.
+    /// SetWatches. If the server refuses it, the client's watches are not restored.
     SetWatches,
     /// removeWatches and heartbeats, whose replies change nothing but the lease.
     Housekeeping,
     /// The `sync` that precedes the requests of a renewed session.
     CatchUp,
-    /// The getEphemerals that measures the paths of the session's ephemeral nodes.
+    /// The getEphemerals that measures the total size of the session's ephemeral paths.
     Ephemerals,
     CloseSession,
     /// A token of the SASL exchange.
     Sasl,
     /// The [probe](ProbeState), unless it is a ping.
     Probe,
-    /// A request of a batch other than the last request. The last request holds the batch's token.
+    /// Any request of a batch except the last, which holds the batch's token.
     InBatch,
 }
 
-/// A request that was handed to the socket, or is about to be. It is small, since a hundred
-/// thousand of them may be in flight.
+/// A request that was handed to the socket, or is about to be. This struct is kept small, since a
+/// hundred thousand requests may be in flight.
 #[derive(Debug)]
 pub(crate) struct Sent<T> {
     pub(crate) owner: Owner<T>,
@@ -52,7 +52,7 @@ pub(crate) struct Sent<T> {
     /// Whether this is the last request of a batch.
     pub(crate) ends_batch: bool,
     kind: SentKind,
-    /// Identifies a plain read while reads are merged.
+    /// The id of the read, if the request is a plain read and merging is on.
     read: ReadId,
 }
 
@@ -81,7 +81,7 @@ enum SentKind {
 pub(crate) struct LostRequest<'a, T, W> {
     pub(crate) sent: Sent<T>,
     pub(crate) change: Option<Box<Change<W>>>,
-    /// The request's frame, if the server cannot have received it.
+    /// The request's frame, or `None` if the server may have received the request.
     pub(crate) unsent: Option<Cow<'a, [u8]>>,
 }
 
@@ -120,8 +120,8 @@ pub(crate) struct Link<T, W> {
     pub(crate) heartbeat: Heartbeat,
     /// The time at which the ConnectRequest was written.
     pub(crate) handshake_at: Instant,
-    /// The deadline of the current step: the reply to the handshake, then the last reply of the
-    /// SASL exchange, then the replies to the credentials and the probe.
+    /// The deadline of the current step. The steps are the handshake, the whole SASL exchange, and
+    /// the credentials together with the probe.
     pub(crate) reply_deadline: Instant,
     /// The SASL exchange, until it is complete.
     pub(crate) sasl: Option<Box<dyn Mechanism>>,
@@ -136,20 +136,23 @@ pub(crate) struct Link<T, W> {
     pub(crate) is_keeper: bool,
     next_xid: i32,
     in_flight: VecDeque<Option<Sent<T>>>,
-    /// The changes to watches by the requests in flight, oldest first. Most requests have none.
+    /// The xid and the watch change of each request in flight that has such a change, oldest first.
+    /// Most requests have none.
     changes: VecDeque<(i32, Box<Change<W>>)>,
-    /// The times at which the requests in flight were sent, oldest first, with one entry per turn.
+    /// The times at which the requests in flight were sent, oldest first, with one entry per turn
+    /// of the IO loop.
     send_groups: VecDeque<SendGroup>,
     /// The replies received so far for the first batch in the queue.
-    answers: BatchReplies,
+    batch_replies: BatchReplies,
     /// Refusals that arrived out of order, for requests in batches and for merged reads. Each waits
     /// here until its request is the oldest.
     early_refusals: BTreeMap<i32, ReplyHeader>,
-    /// Whether and how reads are merged, and the merged frames in flight, oldest first.
+    /// Whether and how reads are merged.
     pub(crate) merge_policy: MergePolicy,
+    /// The merged frames in flight, oldest first.
     merged: VecDeque<MergedFrame>,
     /// The number of merged reads in flight that have no frame of their own.
-    joined_reads: usize,
+    joined_read_count: usize,
     pub(crate) replays: Replays,
     out: Outgoing,
 }
@@ -209,11 +212,11 @@ impl<T, W> Link<T, W> {
             in_flight: VecDeque::new(),
             changes: VecDeque::new(),
             send_groups: VecDeque::new(),
-            answers: BatchReplies::default(),
+            batch_replies: BatchReplies::default(),
             early_refusals: BTreeMap::new(),
             merge_policy: MergePolicy::new(),
             merged: VecDeque::new(),
-            joined_reads: 0,
+            joined_read_count: 0,
             replays: Replays::default(),
             out: Outgoing::default(),
         }
@@ -222,10 +225,11 @@ impl<T, W> Link<T, W> {
     /// Returns the bytes to write now. The last reads may be held back, so that more reads can be
     /// merged with them.
     ///
-    /// The oldest request counts towards the frames in flight only if it is a read. A recipe sends
-    /// its reads right behind a write or a `sync`, and they are meant to share that round trip.
+    /// Reads are held back if enough frames are in flight. The oldest request counts as such a
+    /// frame only if it is a read: a recipe sends its reads right behind a write or a `sync`, so
+    /// that all of them share one round trip.
     pub(crate) fn output(&self) -> &[u8] {
-        let frames = self.in_flight.len().saturating_sub(self.joined_reads);
+        let frames = self.in_flight.len().saturating_sub(self.joined_read_count);
         let policy = &self.merge_policy;
         let counts_oldest =
             || matches!(self.front_op(), Some(OpCode::GetData | OpCode::GetChildren));
@@ -293,12 +297,12 @@ impl<T, W> Link<T, W> {
     /// Queues a read, and merges it with the reads before it if possible. Returns whether it is a
     /// [duplicate](SentKind::Duplicate) of the last read.
     fn send_read(&mut self, frame: &[u8], xid: i32, read: ReadId, now: Instant) -> bool {
-        // Fewer requests are in flight than the open frame has reads. So a faulty server has
-        // answered reads that it has not received.
-        if self.out.open_reads() > self.in_flight.len() {
+        // If the unsent frame holds more reads than are in flight, a faulty server has answered
+        // reads that were never sent.
+        if self.out.open_frame_reads() > self.in_flight.len() {
             self.out.close();
         }
-        if self.out.open_reads() == 1 {
+        if self.out.open_frame_reads() == 1 {
             self.merge_policy.forget_old_replies(now);
         }
         let (reads, is_duplicate) = self.out.push_read(frame, xid, read, &mut self.merge_policy);
@@ -312,7 +316,7 @@ impl<T, W> Link<T, W> {
                 self.merged.push_back(MergedFrame { xid: previous_xid(xid), reads, records: reads })
             }
         }
-        self.joined_reads += 1;
+        self.joined_read_count += 1;
         is_duplicate
     }
 
@@ -339,18 +343,18 @@ impl<T, W> Link<T, W> {
     }
 
     /// Returns the buffer for the replies of the first batch in the queue.
-    pub(crate) fn answers(&mut self) -> &mut BatchReplies {
-        &mut self.answers
+    pub(crate) fn batch_replies(&mut self) -> &mut BatchReplies {
+        &mut self.batch_replies
     }
 
     /// Returns the replies of a batch whose last reply has arrived.
-    pub(crate) fn take_answers(&mut self) -> Box<BatchReplies> {
+    pub(crate) fn take_batch_replies(&mut self) -> Box<BatchReplies> {
         // The next batch probably has the same size.
-        let next = BatchReplies::with_capacity(self.answers.len());
-        Box::new(std::mem::replace(&mut self.answers, next))
+        let next = BatchReplies::with_capacity(self.batch_replies.len());
+        Box::new(std::mem::replace(&mut self.batch_replies, next))
     }
 
-    /// Returns a refusal that arrived out of order, if its request is now the oldest.
+    /// If the refusal of the oldest request has arrived early, removes and returns that refusal.
     pub(crate) fn take_due_refusal(&mut self) -> Option<ReplyHeader> {
         if self.early_refusals.is_empty() {
             return None;
@@ -359,10 +363,10 @@ impl<T, W> Link<T, W> {
         self.early_refusals.remove(&front)
     }
 
-    /// Returns the number of reads that the reply with this xid answers, if they are merged and are
-    /// the oldest requests.
+    /// If `xid` is the oldest request and starts a frame of merged reads, returns the number of
+    /// those reads.
     #[inline]
-    pub(crate) fn merged_reads(&self, xid: i32) -> Option<usize> {
+    pub(crate) fn merged_read_count(&self, xid: i32) -> Option<usize> {
         let next = self.merged.front()?;
         if next.xid == xid && self.front_xid() == xid { Some(next.reads) } else { None }
     }
@@ -374,14 +378,14 @@ impl<T, W> Link<T, W> {
 
     /// Returns how many reads the next reply answers.
     pub(crate) fn reads_answered_next(&self) -> usize {
-        self.merged.front().and_then(|next| self.merged_reads(next.xid)).unwrap_or(1)
+        self.merged.front().and_then(|next| self.merged_read_count(next.xid)).unwrap_or(1)
     }
 
-    /// Notes that the merged reads at the front are being answered, one by one. Returns the number
-    /// of results that their reply has.
+    /// Removes the oldest merged frame, whose reads the caller then answers one by one. Returns the
+    /// number of results in the frame's reply.
     pub(crate) fn split_merged(&mut self, now: Instant) -> usize {
         let Some(merged) = self.merged.pop_front() else { return 0 };
-        self.joined_reads -= merged.reads - 1;
+        self.joined_read_count -= merged.reads - 1;
         self.merge_policy.on_merged_reply(self.sent_at(0).unwrap_or(now), now);
         for sent in self.in_flight.iter().take(merged.reads).flatten() {
             if sent.kind != SentKind::Duplicate {
@@ -403,10 +407,10 @@ impl<T, W> Link<T, W> {
     }
 
     /// Removes the request that `header` answers from the queue.
-    pub(crate) fn answer(&mut self, header: &ReplyHeader) -> ReplyMatch<T, W> {
+    pub(crate) fn match_reply(&mut self, header: &ReplyHeader) -> ReplyMatch<T, W> {
         match self.position(header.xid) {
             Some(0) => {}
-            Some(position) => return self.answer_early(position, header),
+            Some(position) => return self.match_early_reply(position, header),
             None => return ReplyMatch::Unknown,
         }
         let found = self.in_flight.pop_front().flatten();
@@ -416,12 +420,12 @@ impl<T, W> Link<T, W> {
             self.in_flight.pop_front();
             self.pop_send_time();
         }
-        self.answered(found, at, header.xid)
+        self.build_reply_match(found, at, header.xid)
     }
 
-    /// Like [`answer`](Self::answer), for a request that is not the oldest.
+    /// Like [`match_reply`](Self::match_reply), for a request that is not the oldest.
     #[cold]
-    fn answer_early(&mut self, position: usize, header: &ReplyHeader) -> ReplyMatch<T, W> {
+    fn match_early_reply(&mut self, position: usize, header: &ReplyHeader) -> ReplyMatch<T, W> {
         let is_merged = self.is_merged(header.xid);
         match self.in_flight.get_mut(position) {
             Some(Some(_)) if header.err == 0 => ReplyMatch::OutOfOrder,
@@ -433,14 +437,14 @@ impl<T, W> Link<T, W> {
             }
             Some(sent) => {
                 let found = sent.take();
-                self.answered(found, self.sent_at(position), header.xid)
+                self.build_reply_match(found, self.sent_at(position), header.xid)
             }
             None => ReplyMatch::Unknown,
         }
     }
 
     #[inline]
-    fn answered(
+    fn build_reply_match(
         &mut self,
         sent: Option<Sent<T>>,
         at: Option<Instant>,
@@ -459,7 +463,7 @@ impl<T, W> Link<T, W> {
         }
     }
 
-    /// Returns the change to watches by the request `xid`. It is usually the first entry.
+    /// Removes and returns the watch change of request `xid`, usually the first in `changes`.
     fn take_change(&mut self, xid: i32) -> Option<Box<Change<W>>> {
         let at = self.changes.iter().position(|(of, _)| *of == xid)?;
         self.changes.remove(at).map(|(_, change)| change)
@@ -493,8 +497,8 @@ impl<T, W> Link<T, W> {
         sent.is_some_and(|sent| matches!(sent.owner, Owner::User(_) | Owner::InBatch))
     }
 
-    /// Whether `xid` is in flight, for a frame whose body will not be read.
-    pub(crate) fn expects(&self, xid: i32) -> bool {
+    /// Whether request `xid` is in flight. This check is for a reply that is too large to read.
+    pub(crate) fn is_in_flight(&self, xid: i32) -> bool {
         self.position(xid)
             .is_some_and(|position| matches!(self.in_flight.get(position), Some(Some(_))))
     }

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | when is a heartbeat sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
 //! | which server is tried next, and when? | [`search`]; [`hosts`] decides the order |
-//! | which request does a reply answer? | `answer` in [`link`] |
+//! | which request does a reply answer? | `match_reply` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
 //! | what happens to watches when the connection is lost? | [`watches`] |
 //! | what is counted for `Client::stats`? | [`counters`] |
@@ -26,8 +26,8 @@
 //! | who opens a new session after an expiry? | `on_announce` in `io/io_thread/effects.rs` |
 //!
 //! The effects of one cause always come in the same order: first the new state is published, then
-//! the requests in flight fail, oldest first, then the state is announced. So a caller that was
-//! woken with `ConnectionLoss` cannot read the old state `Connected` afterwards.
+//! the requests in flight fail, oldest first, then the listeners are told the state. So a caller
+//! that was woken with `ConnectionLoss` cannot read the old state `Connected` afterwards.
 
 pub(crate) mod batch;
 pub(crate) mod counters;

@@ -1,7 +1,7 @@
 //! When to probe the other servers, independently of the search for a server.
 //!
-//! The backoff between two attempts belongs to the probe. It does not restart when the connection
-//! changes in the meantime.
+//! A probe has its own backoff between two attempts. That backoff does not restart when the
+//! connection changes in the meantime.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -17,7 +17,8 @@ pub(crate) enum ProbeKind {
     /// After the session timeout, if a server rejects the client: are the servers behind the
     /// client's last zxid?
     Behind,
-    /// While connected: which of the hosts before the current host would accept the session?
+    /// While connected: which host earlier in the list than the current host would accept the
+    /// session?
     Preferred,
     /// While connected: is there proof that two of the hosts belong to different ensembles?
     Foreign,
@@ -35,7 +36,7 @@ pub(crate) enum ProbeResult {
     LeaderBehind,
     /// The proof that the hosts are not one ensemble.
     NotOneEnsemble(String),
-    /// Why these hosts close the client's connections. It answers a
+    /// Why these hosts close the client's connections. This is the result of a
     /// [`SearchStep::Diagnose`](crate::session::search::SearchStep::Diagnose).
     Causes(Vec<(Host, String)>),
     /// No useful result.
@@ -46,7 +47,7 @@ pub(crate) enum ProbeResult {
 #[derive(Debug)]
 pub(crate) struct Probing {
     kind: Option<ProbeKind>,
-    next: Instant,
+    next_probe_at: Instant,
     backoff: Duration,
     activity: Activity,
 }
@@ -62,7 +63,7 @@ enum Activity {
 
 impl Probing {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { kind: None, next: now, backoff: MIN_BACKOFF, activity: Activity::Idle }
+        Self { kind: None, next_probe_at: now, backoff: MIN_BACKOFF, activity: Activity::Idle }
     }
 
     /// Schedules a probe, no earlier than `from`. If a probe of this kind is already scheduled,
@@ -71,7 +72,7 @@ impl Probing {
         if self.kind != Some(kind) {
             self.stop();
             self.kind = Some(kind);
-            self.next = from;
+            self.next_probe_at = from;
         }
     }
 
@@ -101,17 +102,21 @@ impl Probing {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        if self.kind.is_some() && self.activity == Activity::Idle { Some(self.next) } else { None }
+        if self.kind.is_some() && self.activity == Activity::Idle {
+            Some(self.next_probe_at)
+        } else {
+            None
+        }
     }
 
-    /// Notes that a result has arrived, and returns the kind of its probe unless the result is
+    /// Notes that a result has arrived. Returns the kind of its probe, or `None` if the result is
     /// outdated.
     pub(crate) fn answered(&mut self, now: Instant) -> Option<ProbeKind> {
         let activity = std::mem::replace(&mut self.activity, Activity::Idle);
         if activity != Activity::Running {
             return None;
         }
-        self.next = now + self.backoff;
+        self.next_probe_at = now + self.backoff;
         self.backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF).after(self.backoff);
         self.kind
     }

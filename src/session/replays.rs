@@ -12,34 +12,35 @@ use crate::proto::event::EventKind;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Replays {
-    /// The number of requests to restore watches that have no reply yet.
-    requests: usize,
-    /// The nodes with watches of both kinds, and whether their deletion has been reported. No other
-    /// nodes are remembered, because a server could send deletions endlessly.
+    /// The number of SetWatches requests in flight.
+    requests_in_flight: usize,
+    /// The nodes with both a data watch and a child watch, and whether their deletion has been
+    /// reported. No other nodes are remembered, because a server could send deletions endlessly.
     deletions: HashMap<Arc<str>, bool>,
 }
 
 impl Replays {
-    /// Records a request to restore watches.
-    pub(crate) fn sent(&mut self) {
-        self.requests += 1;
+    /// Records that a SetWatches request was sent.
+    pub(crate) fn on_request_sent(&mut self) {
+        self.requests_in_flight += 1;
     }
 
     /// Records a node whose deletion may be replayed twice.
-    pub(crate) fn expect_twice(&mut self, path: &Arc<str>) {
+    pub(crate) fn expect_repeated_deletion(&mut self, path: &Arc<str>) {
         self.deletions.insert(path.clone(), false);
     }
 
-    /// Records the reply to a request, which follows the replayed events.
-    pub(crate) fn answered(&mut self) {
-        self.requests = self.requests.saturating_sub(1);
-        if self.requests == 0 {
+    /// Records the reply to a SetWatches request. The reply arrives after the replayed events.
+    pub(crate) fn on_reply(&mut self) {
+        self.requests_in_flight = self.requests_in_flight.saturating_sub(1);
+        if self.requests_in_flight == 0 {
             self.deletions = HashMap::new();
         }
     }
 
-    /// Whether the event was already reported.
-    pub(crate) fn is_repeated(&mut self, event: EventKind, path: &str) -> bool {
+    /// Records an event. Returns true if it repeats a replayed deletion, and must not be reported
+    /// again.
+    pub(crate) fn note_event(&mut self, event: EventKind, path: &str) -> bool {
         let is_deleted = event == EventKind::Deleted;
         if !is_deleted && event != EventKind::Created {
             return false;
@@ -58,15 +59,15 @@ mod tests {
     fn only_deletions_that_may_come_twice_are_remembered() {
         let mut replays = Replays::default();
         let both = Arc::from("/both");
-        replays.sent();
-        replays.expect_twice(&both);
+        replays.on_request_sent();
+        replays.expect_repeated_deletion(&both);
         for n in 0..100 {
             let other = format!("/{n}");
-            assert!(!replays.is_repeated(EventKind::Deleted, &other));
-            assert!(!replays.is_repeated(EventKind::Deleted, &other), "it was made again unseen");
+            assert!(!replays.note_event(EventKind::Deleted, &other));
+            assert!(!replays.note_event(EventKind::Deleted, &other), "it was made again unseen");
         }
-        assert!(!replays.is_repeated(EventKind::Deleted, &both));
-        assert!(replays.is_repeated(EventKind::Deleted, &both));
+        assert!(!replays.note_event(EventKind::Deleted, &both));
+        assert!(replays.note_event(EventKind::Deleted, &both));
         assert_eq!(replays.deletions.len(), 1);
     }
 }

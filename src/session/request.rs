@@ -38,7 +38,8 @@ pub(crate) enum Change<W> {
 #[derive(Debug)]
 pub(crate) struct Arming<W> {
     pub(crate) path: Arc<str>,
-    /// `Data` for `exists` too; the reply decides between `Data` and `Exist`.
+    /// An `exists` request has `Data` here. If the node is missing, the reply turns that into
+    /// `Exist`.
     pub(crate) kind: WatchKind,
     pub(crate) id: WatchId,
     pub(crate) sink: W,

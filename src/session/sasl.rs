@@ -23,7 +23,7 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
 
 /// The next step of an exchange.
 #[derive(Debug)]
-// Without the features there is no mechanism that could take a step.
+// Without the features `sasl` and `gssapi`, no mechanism creates a `Step`.
 #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(dead_code))]
 pub(crate) enum Step {
     /// Send this token.
@@ -32,15 +32,15 @@ pub(crate) enum Step {
     Done,
 }
 
-/// The server has no SASL. It answers any token with a null token, and serves the client without
-/// knowing who it is.
+/// Returns the error for a server without SASL. Such a server answers any token with a null token,
+/// and serves the client without knowing who the client is.
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 pub(crate) fn unavailable() -> ConnectError {
     let why = "the server has no SASL configured, so it would not know who this client is";
     ConnectError::new(ConnectFailure::SaslUnavailable, why)
 }
 
-/// The answer of a server that requires SASL to a client that has none.
+/// Returns the error for a server that requires a login that the client lacks.
 pub(crate) fn required() -> ConnectError {
     let why = "the server requires authentication: add `sasl` or `auth` to the client";
     ConnectError::new(ConnectFailure::SaslRequired, why)

@@ -9,18 +9,18 @@
 //! Each round gives every host one turn. The next turn starts after a short head start, or at once
 //! if a host fails, and all connection attempts continue until one succeeds. A host that drops all
 //! packets therefore costs only its head start, not its timeout. Between two rounds there is a
-//! growing backoff. Only a caller can [shorten](Search::skip_backoff) it. The steps of a round are in
-//! `search/round.rs`.
+//! growing backoff. Only a waiting caller can [shorten](Search::skip_backoff) the backoff. The
+//! steps of a round are in `search/round.rs`.
 //!
 //! **Names** are resolved anew for each turn, since addresses change. If the name server does not
-//! respond or fails, the last known addresses are used, so that its outage does not expire the
-//! session; `search/remembered.rs` has the limits of that fallback. The names that were not needed
-//! so far are resolved while there is a connection.
+//! respond or fails, the last known addresses are used, so that a DNS outage does not expire the
+//! session; `search/remembered.rs` has the limits of that fallback. While there is a connection,
+//! the client resolves the names that it has not needed yet.
 //!
 //! **After a lost connection**, the client tries the same address again at once. If only the
 //! connection was lost, the client is back within milliseconds. If that server is down, all its
-//! clients look for another server. So each client waits for a random part of [`FAILOVER_JITTER`] before it
-//! tries the other servers.
+//! clients look for another server. So each client waits for a random part of [`FAILOVER_JITTER`]
+//! before it tries the other servers.
 
 mod diagnosis;
 mod failures;
@@ -64,7 +64,7 @@ pub(crate) enum ProbeAction {
     MoveTo(Host),
     /// Leave a server that works. This host comes earlier in the list, and is tried next.
     ReturnTo(Host),
-    /// Warn that the hosts are not one ensemble, with this proof.
+    /// Warn that the hosts are not one ensemble. The text gives the evidence.
     Warn(String),
     /// Give up the session: the ensemble has lost the data that the client has seen.
     GiveUpSession,
@@ -76,8 +76,8 @@ pub(crate) struct Search {
     hosts: HostList,
     rng: Rng,
     backoff: ReconnectDelay,
-    /// The state of the rate limit for [early](Self::skip_backoff) rounds: the time at which its full
-    /// burst is available again.
+    /// The time at which the rate limit allows a full burst of [early](Self::skip_backoff) rounds
+    /// again.
     rate_limit_until: Instant,
     stage: SearchStage,
     round: DialRound,
@@ -86,19 +86,20 @@ pub(crate) struct Search {
     /// The addresses of each name when it was last resolved.
     known_addresses: Vec<(Host, Vec<SocketAddr>)>,
     /// The addresses that the latest lookups of this search have returned.
-    confirmed: Vec<(Host, SocketAddr)>,
-    /// When to resolve a name that has no known address, while there is a connection.
+    confirmed_addresses: Vec<(Host, SocketAddr)>,
+    /// The time of the next lookup of a name without a known address. `None` without a connection,
+    /// or without such a name.
     resolve_at: Option<Instant>,
     /// The time between two such lookups.
     resolve_interval: Duration,
     /// The server to try first after the current connection.
-    preferred: Option<(Host, SocketAddr)>,
+    preferred_server: Option<(Host, SocketAddr)>,
     /// Whether the client leaves a server that still works. That server is then tried second, after
-    /// `preferred`.
-    is_fallback: bool,
-    /// The server of the last connection if it became unusable, or else the first server that was
-    /// too slow. It is tried last among the addresses of its name, because waiting for it again may
-    /// outlast the lease.
+    /// `preferred_server`.
+    keeps_current_as_fallback: bool,
+    /// If the last connection became unusable, its address; otherwise the first address whose
+    /// handshake was too slow. This address is tried last among the addresses of its name, because
+    /// waiting for it again may outlast the lease.
     slow_address: Option<SocketAddr>,
     /// The time at which the session of the last connection expires, unless a server accepts the
     /// session first. `None` without a session.
@@ -107,21 +108,22 @@ pub(crate) struct Search {
     has_session: bool,
     /// The timeout of that session.
     session_timeout: Duration,
-    /// The time since which each probe has found the leader behind.
+    /// The time since which each probe has found the leader behind the client's last zxid.
     leader_behind_since: Option<Instant>,
     probing: Probing,
     diagnosis: Diagnosis,
-    next_id: usize,
-    /// The time at which the search started, and the time of the next report.
+    next_dial_id: usize,
+    /// The time at which the search started.
     searching_since: Instant,
+    /// The time of the next [`SearchStep::Report`].
     report_at: Instant,
     failures: HostFailures,
     /// Whether [`failed_hosts`](Self::failed_hosts) may return something new.
     has_changed_failures: bool,
     /// The number of rounds in a row in which a server was too slow for the handshake.
     slow_rounds: u32,
-    /// The number of connections in a row that lasted only a moment.
-    short_connections: u32,
+    /// The number of connections in a row that lasted less than [`MIN_STABLE_DURATION`].
+    short_connection_count: u32,
     /// The addresses that have failed quickly, without a timeout, since a server was last too slow.
     quick_failures: Vec<(Host, SocketAddr)>,
 }
@@ -142,7 +144,7 @@ struct CurrentServer {
     host: Host,
     address: SocketAddr,
     since: Instant,
-    /// Whether the address was confirmed when it was dialed.
+    /// Whether the address was [confirmed](remembered) when it was dialed.
     was_confirmed: bool,
     /// The deadline for the server's reply to the handshake.
     reply_deadline: Instant,
@@ -151,22 +153,22 @@ struct CurrentServer {
 #[derive(Debug)]
 struct DialRound {
     /// The end of the backoff before this round. No attempt starts earlier.
-    begins: Instant,
+    begins_at: Instant,
     /// Addresses to try before the next host has its turn.
     addresses: VecDeque<(Host, SocketAddr)>,
     /// The time from which the hosts may have their turns. Only `addresses` are tried earlier.
-    turns_begin: Instant,
+    turns_begin_at: Instant,
     /// The number of hosts that have not had their turn.
     turns_left: usize,
     /// Addresses that were being tried when another server accepted the connection. They are tried
     /// again after all hosts have had their turns.
-    overtaken: VecDeque<(Host, SocketAddr)>,
+    overtaken_addresses: VecDeque<(Host, SocketAddr)>,
     /// The time at which the next attempt may start even if the previous attempt is still running.
-    next_dial: Instant,
+    next_dial_at: Instant,
     /// Whether this is the first round since the client started or lost its connection.
     is_first: bool,
     /// Whether a server accepted a connection and did not reply to the handshake in time.
-    is_slow: bool,
+    had_slow_handshake: bool,
 }
 
 #[derive(Debug)]
@@ -175,9 +177,9 @@ struct DialAttempt {
     host: Host,
     address: SocketAddr,
     since: Instant,
-    /// Whether the address was confirmed when the attempt started.
+    /// Whether the address was [confirmed](remembered) when the attempt started.
     was_confirmed: bool,
-    /// The round waits for this attempt until then; `None` once the round no longer waits.
+    /// The time until which the round waits for this attempt; `None` once that time has passed.
     wait_until: Option<Instant>,
     deadline: Instant,
     /// What the attempt is waiting for, as text for an error message.
@@ -187,7 +189,8 @@ struct DialAttempt {
 #[derive(Debug)]
 struct Lookup {
     host: Host,
-    /// The round waits for this lookup until then; `None` once the name server counts as silent.
+    /// The time until which the round waits for this lookup; `None` once the name server counts as
+    /// silent.
     wait_until: Option<Instant>,
 }
 
@@ -207,11 +210,11 @@ impl Search {
             dials: Vec::new(),
             lookups: Vec::new(),
             known_addresses: Vec::new(),
-            confirmed: Vec::new(),
+            confirmed_addresses: Vec::new(),
             resolve_at: None,
             resolve_interval: MIN_RESOLVE_INTERVAL,
-            preferred: None,
-            is_fallback: false,
+            preferred_server: None,
+            keeps_current_as_fallback: false,
             slow_address: None,
             session_expiry: None,
             has_session: false,
@@ -219,11 +222,11 @@ impl Search {
             leader_behind_since: None,
             probing: Probing::new(now),
             diagnosis: Diagnosis::default(),
-            next_id: first_id,
+            next_dial_id: first_id,
             searching_since: now,
             report_at: now + FIRST_REPORT_DELAY,
             slow_rounds: 0,
-            short_connections: 0,
+            short_connection_count: 0,
             quick_failures: Vec::new(),
         }
     }
@@ -263,15 +266,15 @@ impl Search {
             if self.is_round_over() {
                 let is_running = !self.dials.is_empty() || !self.lookups.is_empty();
                 let unrecoverable = self.failures.unrecoverable(self.hosts.hosts(), is_running);
-                // A hanging server has already delayed the other servers. So count the backoff from
-                // the start of the round, and do not add it to that delay.
-                let has_waited = self.round.is_slow && !self.quick_failures.is_empty();
-                self.begin_round(if has_waited { self.round.begins } else { now }, now);
+                // If a hanging server has already delayed this round, the backoff counts from the
+                // round's start.
+                let has_waited = self.round.had_slow_handshake && !self.quick_failures.is_empty();
+                self.begin_round(if has_waited { self.round.begins_at } else { now }, now);
                 if unrecoverable.is_some() {
                     return unrecoverable;
                 }
             }
-            if self.next_start().is_none_or(|at| now < at) {
+            if self.next_start_time().is_none_or(|at| now < at) {
                 return None;
             }
             self.has_changed_failures = true;
@@ -289,7 +292,8 @@ impl Search {
         }
         let dials = self.dials.iter().map(|dial| dial.wait_until.unwrap_or(dial.deadline));
         let lookups = self.lookups.iter().filter_map(|lookup| lookup.wait_until);
-        let start = if self.is_round_over() { Some(self.round.begins) } else { self.next_start() };
+        let start =
+            if self.is_round_over() { Some(self.round.begins_at) } else { self.next_start_time() };
         dials.chain(lookups).chain(start).chain(question).chain([self.report_at]).min()
     }
 
@@ -299,7 +303,7 @@ impl Search {
             let DialAttempt { host, address, .. } = self.dials.swap_remove(at);
             self.record_failure(&host, why.into());
             self.record_quick_failure(host, address);
-            self.round.next_dial = now;
+            self.round.next_dial_at = now;
         }
     }
 
@@ -318,31 +322,32 @@ impl Search {
         }
     }
 
-    /// Records a successful connection attempt, and returns its host if the handshake should
-    /// follow. The other attempts end, except for attempts with an [extended](Self::extend_deadline) time
-    /// limit. These continue until the session is accepted: they may take seconds, and a server
-    /// without a quorum would otherwise end them in each round.
+    /// Records a successful connection attempt. Returns its host, or `None` if the connection must
+    /// not be used. The other attempts end, except for attempts with an
+    /// [extended](Self::extend_deadline) time limit. The extended attempts continue until the
+    /// session is accepted: they may take seconds, and a server without a quorum would otherwise
+    /// end them in each round.
     pub(crate) fn connected(&mut self, id: usize, now: Instant) -> Option<Host> {
         let at = self.dials.iter().position(|dial| dial.id == id)?;
         let DialAttempt { host, address, was_confirmed, .. } = self.dials.swap_remove(at);
         if let SearchStage::Handshake(_) = self.stage {
-            // Another attempt was faster. This address is already in `overtaken`, and is tried
-            // again from there.
+            // Another attempt was faster. This address is already in `overtaken_addresses`, and is
+            // tried again from there.
             return None;
         }
-        if !was_confirmed && !self.may_use(&host, address, now) {
+        if !was_confirmed && !self.may_use_address(&host, address, now) {
             return None;
         }
         for _ in 0..self.dials.len() {
             let slower = self.dials.remove(0);
-            // Count an overdue attempt as timed out. It would never reach its time limit if a
-            // server without a quorum ended it in each round.
+            // Count an overdue attempt as timed out. A server without a quorum may win each round,
+            // so that the attempt never reaches its time limit.
             if slower.wait_until.is_none() {
                 self.record_timeout(&slower);
             }
             let server = (slower.host.clone(), slower.address);
-            if !self.round.overtaken.contains(&server) {
-                self.round.overtaken.push_back(server);
+            if !self.round.overtaken_addresses.contains(&server) {
+                self.round.overtaken_addresses.push_back(server);
             }
             if slower.deadline > now + DIAL_TIMEOUT {
                 self.dials.push(slower);
@@ -413,44 +418,46 @@ impl Search {
                 self.leader_behind_since = None;
                 // The earlier lookups may be days old. Only the preferred server was resolved
                 // recently, by the probe that found it.
-                self.confirmed = self.preferred.iter().cloned().collect();
+                self.confirmed_addresses = self.preferred_server.iter().cloned().collect();
                 self.searching_since = now;
                 self.report_at = now + FIRST_REPORT_DELAY;
                 // Only a stable connection resets the backoff.
                 if now.saturating_duration_since(since) >= MIN_STABLE_DURATION {
                     self.backoff.reset();
-                    self.short_connections = 0;
+                    self.short_connection_count = 0;
                 } else {
-                    self.short_connections = self.short_connections.saturating_add(1);
+                    self.short_connection_count = self.short_connection_count.saturating_add(1);
                 }
                 let keeps_closing = cause == DisconnectCause::Closed
-                    && self.short_connections >= MAX_SHORT_CONNECTIONS;
+                    && self.short_connection_count >= MAX_SHORT_CONNECTIONS;
                 let cause = if keeps_closing { DisconnectCause::Unusable } else { cause };
                 self.slow_address =
                     if cause == DisconnectCause::Unusable { Some(address) } else { None };
                 self.begin_round(since, now);
                 self.failures.reset(self.hosts.hosts());
                 self.round.is_first = true;
-                let is_fallback =
-                    std::mem::take(&mut self.is_fallback) && self.hosts.hosts().contains(&host);
+                let is_fallback = std::mem::take(&mut self.keeps_current_as_fallback)
+                    && self.hosts.hosts().contains(&host);
                 let fallback = if is_fallback { Some((host.clone(), address)) } else { None };
                 if matches!(cause, DisconnectCause::Closed | DisconnectCause::Retry) {
                     self.round.addresses.push_back((host, address));
-                    self.round.turns_begin =
-                        self.round.begins + FAILOVER_JITTER.mul_f64(self.rng.f64());
+                    self.round.turns_begin_at =
+                        self.round.begins_at + FAILOVER_JITTER.mul_f64(self.rng.f64());
                 }
-                self.round.addresses.extend(self.preferred.take().into_iter().chain(fallback));
+                self.round
+                    .addresses
+                    .extend(self.preferred_server.take().into_iter().chain(fallback));
             }
             SearchStage::Handshake(CurrentServer { host, address, .. })
                 if cause == DisconnectCause::Retry && self.hosts.hosts().contains(&host) =>
             {
                 self.round.addresses.push_front((host, address));
-                self.round.next_dial = now;
+                self.round.next_dial_at = now;
             }
             SearchStage::Handshake(CurrentServer { host, address, reply_deadline, .. }) => {
                 self.record_failure(&host, why);
                 if cause == DisconnectCause::Closed {
-                    self.diagnosis.closed_by(&host, now);
+                    self.diagnosis.on_closed_in_handshake(&host, now);
                 }
                 if now >= reply_deadline {
                     self.record_slow_handshake(address);
@@ -460,7 +467,7 @@ impl Search {
                 if let Some(expiry) = self.session_expiry {
                     self.probing.schedule(ProbeKind::Behind, expiry.max(now));
                 }
-                self.round.next_dial = now;
+                self.round.next_dial_at = now;
             }
             stage @ (SearchStage::Idle | SearchStage::Dialing) => self.stage = stage,
         }
@@ -475,15 +482,15 @@ impl Search {
         self.probing.stop();
     }
 
-    /// Replaces the hosts. Returns whether the current connection has to be closed, following the
-    /// rule that spreads the clients evenly over the new list.
+    /// Replaces the hosts. Returns true if the current connection has to be closed, because its
+    /// host was removed or to spread the clients evenly over the new list.
     pub(crate) fn replace(&mut self, hosts: Vec<Host>, now: Instant) -> bool {
         let stays = |host: &Host| hosts.contains(host);
         self.known_addresses.retain(|(host, _)| stays(host));
-        self.confirmed.retain(|(host, _)| stays(host));
+        self.confirmed_addresses.retain(|(host, _)| stays(host));
         self.dials.retain(|dial| stays(&dial.host));
         self.lookups.retain(|lookup| stays(&lookup.host));
-        self.preferred = self.preferred.take().filter(|(host, _)| stays(host));
+        self.preferred_server = self.preferred_server.take().filter(|(host, _)| stays(host));
         self.probing.invalidate();
         self.diagnosis.retain(stays);
         if !self.hosts.hosts().iter().all(stays) {
@@ -531,8 +538,8 @@ impl Search {
         tried
     }
 
-    /// Returns [`failed_hosts`](Self::failed_hosts) if it may have changed since the last call. The list is empty
-    /// while there is a connection.
+    /// Returns [`failed_hosts`](Self::failed_hosts), or `None` if nothing has changed since the
+    /// last call. The list is empty while there is a connection.
     pub(crate) fn failed_hosts_if_changed(&mut self) -> Option<Vec<FailedHost>> {
         if !std::mem::take(&mut self.has_changed_failures) {
             return None;
@@ -562,9 +569,9 @@ pub(crate) const STILL_CONNECTING: &str = "still connecting";
 /// second on average.
 const FAILOVER_JITTER: Duration = Duration::from_millis(250);
 
-/// How long a connection lasts before the first of the other names is resolved, and the time
-/// between two such lookups. Short-lived clients make none. Each failure doubles the interval, up
-/// to [`MAX_RESOLVE_INTERVAL`].
+/// While there is a connection, the unresolved names are looked up at this interval. The first
+/// lookup waits as long, so short-lived clients make no such lookup. Each failure doubles the
+/// interval, up to [`MAX_RESOLVE_INTERVAL`].
 const MIN_RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_RESOLVE_INTERVAL: Duration = Duration::from_secs(3600);
 

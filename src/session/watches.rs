@@ -1,21 +1,22 @@
 //! The table of watches.
 //!
-//! When the connection is lost, the table keeps all watches, and [`Watches::batches`] sets them
-//! again on the next connection. The server then reports the events that the one-shot watches have
-//! missed. When the session ends, each watch gets its last event.
+//! When the connection is lost, the table keeps all watches, and [`Watches::build_set_watches`]
+//! sets them again on the next connection. The server then reports the events that the one-shot
+//! watches have missed. When the session ends, each watch gets its last event.
 //!
-//! The table maps paths to watchers and belongs to the IO thread. A watcher is added by the reply
-//! that set its watch on the server, and removed by its event, with its handle, or with the
-//! session. The table also knows which watches the *server* has ([`entry`]), since servers before
-//! 3.9 confuse the watches of one path. [`Watches::before_send`] handles the consequences for
-//! requests, and [`Watches::interpret`] the consequences for events. No other code needs to know
-//! about them.
+//! The table maps paths to watchers and belongs to the IO thread. A watcher is added when the
+//! server confirms its watch. It is removed when its last event arrives, when its handle is
+//! dropped, or when the session ends. The table also knows which watches the *server* has
+//! ([`entry`]), since servers before 3.9 confuse the watches of one path. [`Watches::before_send`]
+//! handles the consequences for requests, and [`Watches::interpret`] the consequences for events.
+//! No other code needs to know about that confusion.
 //!
 //! * `removeWatches` for one kind may remove another kind too. A watch is therefore removed on the
-//!   server only if that cannot affect the remaining ones. Otherwise it stays, its events are
-//!   ignored, and it is removed with the last watcher of the path ([`PathEntry::stale`]).
+//!   server only if that cannot affect the remaining ones. Otherwise the watch stays, its events
+//!   are ignored, and it is removed with the last watcher of the path
+//!   ([`PathEntry::has_unneeded_watches`]).
 //! * While a request that sets a watch on a path is in flight, no watch on that path is removed:
-//!   the removal would reach the server after the request ([`PathEntry::arming`]).
+//!   the removal would reach the server after the request ([`PathEntry::adds_in_flight`]).
 
 mod entry;
 pub(super) mod id;
@@ -25,7 +26,7 @@ mod small_list;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use entry::{Modes, PathEntry, SendAs, Watcher};
+use entry::{PathEntry, PersistentModes, SendAs, Watcher};
 pub(crate) use id::WatchId;
 pub(crate) use kind::WatchKind;
 
@@ -40,9 +41,9 @@ use crate::session::request::{Arming, Change};
 
 /// What must be done on the server after a watcher was removed or a watch was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Disarm {
+pub(crate) enum ServerRepair {
     Nothing,
-    /// The server lacks watches. Only a new connection sets them again.
+    /// The server lacks watches that the client needs. Only a new connection sets them again.
     Reconnect,
     /// Send removeWatches with this `WatcherType`: 1 children, 2 data, 3 any. Servers before 3.9 do
     /// not know the more specific types 4 and 5.
@@ -54,23 +55,23 @@ pub(crate) enum Disarm {
 struct WatcherCounts {
     all: usize,
     /// The number of persistent watchers, including the recursive watchers.
-    persistent: usize,
+    persistent_count: usize,
     /// The number of recursive watchers. If it is 0, events need not check the parents of their
     /// path.
-    recursive: usize,
+    recursive_count: usize,
 }
 
 impl WatcherCounts {
     fn add(&mut self, kind: WatchKind) {
         self.all += 1;
-        self.persistent += usize::from(!kind.is_one_shot());
-        self.recursive += usize::from(kind == WatchKind::Recursive);
+        self.persistent_count += usize::from(!kind.is_one_shot());
+        self.recursive_count += usize::from(kind == WatchKind::Recursive);
     }
 
     fn remove(&mut self, kind: WatchKind) {
         self.all -= 1;
-        self.persistent -= usize::from(!kind.is_one_shot());
-        self.recursive -= usize::from(kind == WatchKind::Recursive);
+        self.persistent_count -= usize::from(!kind.is_one_shot());
+        self.recursive_count -= usize::from(kind == WatchKind::Recursive);
     }
 }
 
@@ -79,13 +80,14 @@ impl WatcherCounts {
 pub(crate) struct Watches<W> {
     entries: HashMap<Arc<str>, PathEntry<W>>,
     count: WatcherCounts,
-    /// The path and transaction of a `ChildrenChanged` that was reported before the server sent it.
-    implied: Option<(Arc<str>, Option<i64>)>,
+    /// The path and zxid of a `ChildrenChanged` that the client has derived from the previous
+    /// event, and that the server may still send.
+    implied_event: Option<(Arc<str>, Option<i64>)>,
 }
 
 impl<W> Watches<W> {
     pub(crate) fn new() -> Self {
-        Self { entries: HashMap::new(), count: WatcherCounts::default(), implied: None }
+        Self { entries: HashMap::new(), count: WatcherCounts::default(), implied_event: None }
     }
 
     /// Returns the number of watchers.
@@ -93,25 +95,25 @@ impl<W> Watches<W> {
         self.count.all
     }
 
-    /// Adapts a request that changes watches to the watches that the server has, right before it is
-    /// sent.
+    /// Rewrites a request that sets or removes a watch, so that it suits the watches that the
+    /// server already has. Call this right before the request is sent.
     pub(crate) fn before_send(&mut self, change: &Change<W>, request: &mut Vec<u8>) {
         match change {
-            Change::Arm(Arming { path, kind, .. }) => match self.arming(path, *kind) {
+            Change::Arm(Arming { path, kind, .. }) => match self.begin_add(path, *kind) {
                 SendAs::Unchanged => {}
-                // The watch flag is the last byte of the reads that have one.
+                // A read that can set a watch ends with its watch flag.
                 SendAs::WithoutWatch => request.last_mut().into_iter().for_each(|flag| *flag = 0),
                 SendAs::WithRecursive => {
                     let mut both = SetWatches::new();
-                    both.push(WatchKind::Persistent.list(), path);
-                    both.push(WatchKind::Recursive.list(), path);
+                    both.push(WatchKind::Persistent.list_index(), path);
+                    both.push(WatchKind::Recursive.list_index(), path);
                     request.clear();
                     frame::append_request(request, OpCode::SetWatches2, |out| both.encode(out, 0));
                 }
             },
             Change::Remove { path, watcher_type } => {
                 let entry = self.entries.get_mut(path);
-                if entry.is_some_and(|entry| entry.removing(*watcher_type)) {
+                if entry.is_some_and(|entry| entry.begin_remove(*watcher_type)) {
                     frame::set_op(request, OpCode::CheckWatches);
                 }
             }
@@ -121,12 +123,13 @@ impl<W> Watches<W> {
     /// Records that the connection was lost before the reply to a request.
     pub(crate) fn on_change_lost(&mut self, change: &Change<W>) {
         match change {
-            Change::Arm(Arming { path, kind, .. }) => _ = self.on_arm_failed(path, *kind),
+            Change::Arm(Arming { path, kind, .. }) => _ = self.on_add_failed(path, *kind),
             Change::Remove { .. } => {}
         }
     }
 
-    /// Undoes what [`before_send`](Self::before_send) has adapted in a request that was not sent.
+    /// Restores the original form of an unsent request that [`before_send`](Self::before_send) has
+    /// rewritten.
     pub(crate) fn before_resend(change: &Change<W>, request: &mut Vec<u8>) {
         match change {
             Change::Arm(Arming { kind, .. }) if kind.is_one_shot() => {
@@ -143,42 +146,46 @@ impl<W> Watches<W> {
         }
     }
 
-    fn arming(&mut self, path: &Arc<str>, kind: WatchKind) -> SendAs {
-        self.entries.entry(path.clone()).or_default().arming(kind)
+    fn begin_add(&mut self, path: &Arc<str>, kind: WatchKind) -> SendAs {
+        self.entries.entry(path.clone()).or_default().begin_add(kind)
     }
 
     /// Adds a watcher after the reply that set its watch. From here on it gets events.
-    pub(crate) fn armed(&mut self, path: &Arc<str>, kind: WatchKind, id: WatchId, sink: W) {
+    pub(crate) fn on_added(&mut self, path: &Arc<str>, kind: WatchKind, id: WatchId, sink: W) {
         self.count.add(kind);
         let entry = self.entries.entry(path.clone()).or_default();
-        entry.armed(kind);
+        entry.on_added(kind);
         entry.watchers.push(Watcher { id, kind, sink });
     }
 
-    /// Records that a request failed and set no watch. The server may now have an unneeded watch on
-    /// `path`, whose handle was dropped while this request was in flight, or may lack a watch.
-    /// Returns how to repair that.
-    pub(crate) fn on_arm_failed(&mut self, path: &str, kind: WatchKind) -> Disarm {
-        let Some(entry) = self.entries.get_mut(path) else { return Disarm::Nothing };
-        if entry.refused(kind) {
-            return Disarm::Reconnect;
+    /// Records that a request failed and set no watch. The server may now lack a watch on `path`.
+    /// It may also have an unneeded watch, if a handle was dropped while this request was in
+    /// flight. Returns how to repair the server's watches.
+    pub(crate) fn on_add_failed(&mut self, path: &str, kind: WatchKind) -> ServerRepair {
+        let Some(entry) = self.entries.get_mut(path) else { return ServerRepair::Nothing };
+        if entry.on_add_refused(kind) {
+            return ServerRepair::Reconnect;
         }
-        self.drop_unused(path)
+        self.remove_entry_if_unused(path)
     }
 
-    fn drop_unused(&mut self, path: &str) -> Disarm {
+    fn remove_entry_if_unused(&mut self, path: &str) -> ServerRepair {
         match self.entries.get(path) {
             Some(entry) if entry.is_unused() => {
-                let stale = entry.stale;
+                let needs_removal = entry.has_unneeded_watches;
                 self.entries.remove(path);
-                if stale { Disarm::Remove(WatcherType::Any) } else { Disarm::Nothing }
+                if needs_removal {
+                    ServerRepair::Remove(WatcherType::Any)
+                } else {
+                    ServerRepair::Nothing
+                }
             }
-            _ => Disarm::Nothing,
+            _ => ServerRepair::Nothing,
         }
     }
 
     /// Removes a watcher, and returns it with what must be done on the server.
-    pub(crate) fn remove(&mut self, path: &str, id: WatchId) -> Option<(W, Disarm)> {
+    pub(crate) fn remove(&mut self, path: &str, id: WatchId) -> Option<(W, ServerRepair)> {
         let entry = self.entries.get_mut(path)?;
         let removed = entry.watchers.remove(id.0)?;
         let kind = removed.kind;
@@ -186,39 +193,40 @@ impl<W> Watches<W> {
         let is_still_needed =
             entry.any(|k| k == kind || (k != WatchKind::Child && kind.shares_table(k)));
         let persistent = entry.requested.any();
-        let disarm = if entry.arming > 0 {
-            entry.stale = true;
-            Disarm::Nothing
+        let repair = if entry.adds_in_flight > 0 {
+            entry.has_unneeded_watches = true;
+            ServerRepair::Nothing
         } else if entry.is_unused() {
-            let any = entry.stale || persistent;
+            let any = entry.has_unneeded_watches || persistent;
             self.entries.remove(path);
-            Disarm::Remove(if any { WatcherType::Any } else { kind.watcher_type() })
+            ServerRepair::Remove(if any { WatcherType::Any } else { kind.watcher_type() })
         } else if is_still_needed || (kind.is_one_shot() && persistent) {
-            Disarm::Nothing
-        } else if kind.is_one_shot() && !entry.stale {
-            Disarm::Remove(kind.watcher_type())
+            ServerRepair::Nothing
+        } else if kind.is_one_shot() && !entry.has_unneeded_watches {
+            ServerRepair::Remove(kind.watcher_type())
         } else {
-            entry.stale = true;
-            Disarm::Nothing
+            entry.has_unneeded_watches = true;
+            ServerRepair::Nothing
         };
-        Some((removed.sink, disarm))
+        Some((removed.sink, repair))
     }
 
     /// Removes the watchers of a `WatcherType` from `path`, after the server has removed them or
-    /// confirmed that they exist. Returns whether the server now has a watch that is not needed.
-    pub(crate) fn removed(
+    /// confirmed that they exist. If the server is left with an unneeded watch, returns
+    /// `ServerRepair::Remove`.
+    pub(crate) fn on_removed(
         &mut self,
         path: &str,
         watcher_type: WatcherType,
         removed: impl FnMut(&Arc<str>, WatchId, W),
-    ) -> Disarm {
-        let Some(entry) = self.entries.get_mut(path) else { return Disarm::Nothing };
+    ) -> ServerRepair {
+        let Some(entry) = self.entries.get_mut(path) else { return ServerRepair::Nothing };
         if watcher_type == WatcherType::Any {
-            entry.confirmed = Modes::NONE;
+            entry.confirmed = PersistentModes::NONE;
         }
         match self.take_entry(path, |kind| kind.is_of_type(watcher_type), removed) {
-            Some(entry) if entry.stale => Disarm::Remove(WatcherType::Any),
-            _ => Disarm::Nothing,
+            Some(entry) if entry.has_unneeded_watches => ServerRepair::Remove(WatcherType::Any),
+            _ => ServerRepair::Nothing,
         }
     }
 
@@ -230,7 +238,8 @@ impl<W> Watches<W> {
         }
     }
 
-    /// Removes the watchers on `path` that are `wanted`, without a request to the server.
+    /// Removes the watchers on `path` whose kind is `wanted`, without a request to the server.
+    /// Returns their number.
     pub(crate) fn take(
         &mut self,
         path: &str,
@@ -242,7 +251,7 @@ impl<W> Watches<W> {
         before - self.count.all
     }
 
-    /// Like [`take`](Self::take), and returns the entry if it is no longer needed.
+    /// Like [`take`](Self::take), but returns the path's entry if that entry is now unused.
     fn take_entry(
         &mut self,
         path: &str,
@@ -265,8 +274,8 @@ impl<W> Watches<W> {
     }
 
     /// Returns the events to report for an event of the server: the event itself, and the
-    /// `ChildrenChanged` of the parent that it implies. Returns nothing if the event was already
-    /// reported as implied by the previous event.
+    /// `ChildrenChanged` of the parent that it implies. If the previous event has already implied
+    /// this event, returns nothing.
     ///
     /// For a path whose mode is recursive, servers before 3.9 send no `ChildrenChanged`, even if
     /// there are other watches on its children. So the client derives that event from the child's
@@ -278,16 +287,16 @@ impl<W> Watches<W> {
         path: &'a str,
         zxid: Option<i64>,
     ) -> [Option<(EventKind, &'a str)>; 2] {
-        let reported = self.implied.take();
+        let reported = self.implied_event.take();
         if event == EventKind::ChildrenChanged
             && reported.is_some_and(|(of, at)| &*of == path && at == zxid && zxid.is_some())
         {
             return [None, None];
         }
-        [Some((event, path)), self.implied(event, path, zxid)]
+        [Some((event, path)), self.derive_parent_event(event, path, zxid)]
     }
 
-    fn implied<'a>(
+    fn derive_parent_event<'a>(
         &mut self,
         event: EventKind,
         path: &'a str,
@@ -302,29 +311,29 @@ impl<W> Watches<W> {
         if !entry.confirmed.recursive || !entry.any(wanted) {
             return None;
         }
-        self.implied = Some((key.clone(), zxid));
+        self.implied_event = Some((key.clone(), zxid));
         Some((EventKind::ChildrenChanged, parent))
     }
 
     /// Calls `notify(id, sink, path, is_last)` for each watcher that the event concerns, and
-    /// removes the one-shot watchers. Returns whether the server now has a watch on `path` that is
-    /// not needed.
+    /// removes the one-shot watchers. If the server is left with an unneeded watch on `path`,
+    /// returns `ServerRepair::Remove`.
     pub(crate) fn fire(
         &mut self,
         event: EventKind,
         path: &str,
         mut notify: impl FnMut(WatchId, W, &Arc<str>, bool),
-    ) -> Disarm
+    ) -> ServerRepair
     where
         W: Clone,
     {
-        let mut disarm = Disarm::Nothing;
+        let mut repair = ServerRepair::Nothing;
         // The path that the watchers get. It is shared with the table if the table has an entry.
         let mut name = None;
         // Most events concern a single one-shot watch, and end it. So remove the entry with one
-        // lookup; the next read of the path adds a new entry. Only if there are persistent watches,
-        // check the entry first.
-        let ends_one_shot = self.count.persistent == 0
+        // lookup; the next read of the path adds a new entry. If the table has persistent watches,
+        // the entry may stay, so check the entry first.
+        let ends_one_shot = self.count.persistent_count == 0
             || self.entries.get(path).is_some_and(|e| e.any(|k| k.is_ended_by(event)));
         if ends_one_shot {
             if let Some((key, mut entry)) = self.entries.remove_entry(path) {
@@ -343,8 +352,8 @@ impl<W> Watches<W> {
                 name = Some(key.clone());
                 if !entry.is_unused() {
                     self.entries.insert(key, entry);
-                } else if entry.stale {
-                    disarm = Disarm::Remove(WatcherType::Any);
+                } else if entry.has_unneeded_watches {
+                    repair = ServerRepair::Remove(WatcherType::Any);
                 }
             }
         } else if let Some((key, entry)) = self.entries.get_key_value(path) {
@@ -353,7 +362,7 @@ impl<W> Watches<W> {
             }
             name = Some(key.clone());
         }
-        if self.count.recursive > 0 {
+        if self.count.recursive_count > 0 {
             let name = name.unwrap_or_else(|| path.into());
             for at in ancestors(path) {
                 let Some(entry) = self.entries.get(at) else { continue };
@@ -364,12 +373,12 @@ impl<W> Watches<W> {
                 }
             }
         }
-        disarm
+        repair
     }
 
     /// Visits every persistent watcher, since they may have missed events during a reconnect.
     pub(crate) fn each_persistent(&self, mut visit: impl FnMut(&Arc<str>, WatchId, &W)) {
-        if self.count.persistent == 0 {
+        if self.count.persistent_count == 0 {
             return;
         }
         for (path, entry) in &self.entries {
@@ -379,10 +388,11 @@ impl<W> Watches<W> {
         }
     }
 
-    /// Visits each path with one-shot watches on its data and on its children, whose deletion is
-    /// replayed for both. Only persistent watches notice that.
-    pub(crate) fn each_replayed_twice(&self, visit: impl FnMut(&Arc<str>)) {
-        if self.count.persistent == 0 {
+    /// Visits each path that has both a one-shot data watch and a one-shot child watch. The server
+    /// replays the deletion of such a node twice. Only persistent watches would see the second
+    /// event.
+    pub(crate) fn each_path_replayed_twice(&self, visit: impl FnMut(&Arc<str>)) {
+        if self.count.persistent_count == 0 {
             return;
         }
         let is_both = |entry: &PathEntry<W>| {
@@ -408,20 +418,20 @@ impl<W> Watches<W> {
     }
 
     /// Creates the SetWatches requests for a new connection. Each request that is passed to `send`
-    /// has at most `max` bytes, unless it contains a single path.
+    /// has at most `max` bytes. Only a request with a single path may be larger.
     ///
     /// The server closes the connection if a frame exceeds its `jute.maxbuffer`. With a single
     /// request for all watches, a client with many watches could never reconnect.
     ///
     /// The paths are sent in the order in which they were first watched, which is probably their
-    /// order in the server's memory. In the order of the table's hashes, the server needs 50 %
-    /// longer for 100,000 paths.
-    pub(crate) fn batches(&mut self, max: usize, mut send: impl FnMut(&SetWatches)) {
+    /// order in the server's memory. If 100,000 paths are sent in hash order instead, the server
+    /// needs 50 % longer.
+    pub(crate) fn build_set_watches(&mut self, max: usize, mut send: impl FnMut(&SetWatches)) {
         let mut batch = SetWatches::new();
-        self.entries.values_mut().for_each(PathEntry::renew);
-        // The new server may be behind. Its replies are then older than the event, and the event
-        // must be reported again.
-        self.implied = None;
+        self.entries.values_mut().for_each(PathEntry::reset_for_new_connection);
+        // The new server may be behind. Its replies are then older than the implied event, so that
+        // event must be reported again.
+        self.implied_event = None;
         let mut entries: Vec<_> = self
             .entries
             .iter()
@@ -431,7 +441,7 @@ impl<W> Watches<W> {
         for (_, path, entry) in entries {
             let mut lists = [false; 5];
             for w in entry.watchers.iter() {
-                if let Some(list) = lists.get_mut(w.kind.list()) {
+                if let Some(list) = lists.get_mut(w.kind.list_index()) {
                     *list = true;
                 }
             }

@@ -17,7 +17,7 @@ pub(crate) struct ConnectString {
     pub(crate) hosts: Vec<Host>,
     /// The chroot; empty if there is none.
     pub(crate) chroot: String,
-    /// Whether it starts with `zks://`, which stands for TLS.
+    /// Whether the connect string starts with `zks://`, which stands for TLS.
     pub(crate) is_secure: bool,
 }
 
@@ -53,14 +53,14 @@ fn parse_hosts(text: &str) -> Result<Vec<Host>, String> {
             "the connect string contains a user name; add credentials with `auth` instead".into()
         );
     }
-    // Templates leave empty entries.
+    // Skip empty entries, which configuration templates often leave behind.
     let entries = || text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
     let hosts = entries().map(|entry| parse_host(entry).map_err(|why| host_error(entry, &why)));
     let hosts: Vec<_> = hosts.collect::<Result<_, _>>()?;
     let Some((entry, first)) = entries().zip(&hosts).next() else {
         return Err("the connect string contains no host".into());
     };
-    // A name that never resolves is tolerated beside a usable name, like a host that is down.
+    // If any name is usable, a name that can never resolve is tolerated like a host that is down.
     if hosts.iter().all(|host| never_resolves(&host.name)) {
         return Err(host_error(entry, &invalid_name(&first.name)));
     }
@@ -138,7 +138,7 @@ fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
     let chroot = match text.strip_suffix(LITERAL_SUFFIX) {
         _ if matches!(text, "" | "/") => return Ok(""),
         Some(chroot) if chroot.len() > 1 => chroot,
-        _ => match typo(text, hosts) {
+        _ => match describe_typo(text, hosts) {
             Some(description) => {
                 return Err(format!(
                     "{description}; if the node has this name, append `{LITERAL_SUFFIX}`"
@@ -156,9 +156,9 @@ fn parse_chroot<'a>(text: &'a str, hosts: &[Host]) -> Result<&'a str, String> {
     }
 }
 
-/// Describes text at the end of the chroot that is probably a typo. Does not quote the value of an
-/// option, which may be a password.
-fn typo(chroot: &str, hosts: &[Host]) -> Option<String> {
+/// If the end of the chroot looks like a typo, returns a description of the typo. Does not quote
+/// the value of an option, which may be a password.
+fn describe_typo(chroot: &str, hosts: &[Host]) -> Option<String> {
     let mut parts = chroot.split(is_separator);
     let first = parts.next()?;
     let last = chroot.chars().last()?;
@@ -167,7 +167,7 @@ fn typo(chroot: &str, hosts: &[Host]) -> Option<String> {
         // `/build #7` is a node's name, not a comment.
         before.ends_with(char::is_whitespace) && !after.chars().nth(1).is_some_and(char::is_numeric)
     });
-    if let Some(option) = option_in(chroot) {
+    if let Some(option) = find_option(chroot) {
         Some(format!("the connect string takes no options, but `{option}` follows the chroot"))
     } else if has_comment {
         Some("a comment follows the chroot".into())
@@ -187,7 +187,7 @@ fn typo(chroot: &str, hosts: &[Host]) -> Option<String> {
 }
 
 /// Finds `?key=` or `;key=`.
-fn option_in(chroot: &str) -> Option<&str> {
+fn find_option(chroot: &str) -> Option<&str> {
     chroot.match_indices(['?', ';']).find_map(|(at, _)| {
         let (key, _) = chroot.get(at + 1..)?.split_once('=')?;
         let is_key = key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
@@ -206,12 +206,12 @@ fn is_host(part: &str, chroot: &str, first: &str, hosts: &[Host]) -> bool {
     has_port
         || !path.is_empty() && path == first
         || host.parse::<Ipv4Addr>().is_ok()
-        || hosts.iter().any(|listed| are_siblings(&listed.name, host))
+        || hosts.iter().any(|listed| look_like_one_ensemble(&listed.name, host))
 }
 
-/// Whether two host names seem to belong to one ensemble: they differ only in their numbers, in the
-/// part after the last hyphen, or in the part before the domain.
-fn are_siblings(listed: &str, other: &str) -> bool {
+/// Whether two host names seem to belong to one ensemble: they differ only in their digits, only
+/// after the last hyphen, or only before the first dot.
+fn look_like_one_ensemble(listed: &str, other: &str) -> bool {
     let unnumbered = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
     let stems = listed.rsplit_once('-').zip(other.rsplit_once('-'));
     let domains = listed.split_once('.').zip(other.split_once('.'));

@@ -528,5 +528,5 @@ fn clients_of_removed_servers_fill_up_the_old_ones() {
     // Of 12 clients, 8 have to move. Each of the two old servers has 2 clients, and needs one more.
     let mut list = fixed(servers(1, 6));
     assert!(list.replace(servers(5, 8), Some(&host("s1", 2181))));
-    assert!((list.moving.unwrap().fresh_probability - 6.0 / 8.0).abs() < 1e-9);
+    assert!((list.rebalance.unwrap().fresh_probability - 6.0 / 8.0).abs() < 1e-9);
 }

@@ -36,31 +36,31 @@ fn xids_wrap_to_one_with_requests_in_flight() {
     assert_eq!(xids[4], 1);
     assert!(xids.iter().all(|xid| *xid > 0));
     for (n, xid) in (0..).zip(xids) {
-        assert_eq!(token(link.answer(&header(xid, 0))), n);
+        assert_eq!(token(link.match_reply(&header(xid, 0))), n);
     }
 }
 
 #[test]
 fn an_answer_that_nobody_asked_for_matches_nothing() {
     let mut link = link(1);
-    assert!(matches!(link.answer(&header(1, 0)), ReplyMatch::Unknown));
+    assert!(matches!(link.match_reply(&header(1, 0)), ReplyMatch::Unknown));
     let xid = send(&mut link, 7);
-    assert!(matches!(link.answer(&header(xid + 1, 0)), ReplyMatch::Unknown));
-    assert!(matches!(link.answer(&header(xid - 1, 0)), ReplyMatch::Unknown));
-    assert!(matches!(link.answer(&header(i32::MIN, 0)), ReplyMatch::Unknown));
-    assert_eq!(token(link.answer(&header(xid, 0))), 7);
-    assert!(matches!(link.answer(&header(xid, 0)), ReplyMatch::Unknown), "answered twice");
+    assert!(matches!(link.match_reply(&header(xid + 1, 0)), ReplyMatch::Unknown));
+    assert!(matches!(link.match_reply(&header(xid - 1, 0)), ReplyMatch::Unknown));
+    assert!(matches!(link.match_reply(&header(i32::MIN, 0)), ReplyMatch::Unknown));
+    assert_eq!(token(link.match_reply(&header(xid, 0))), 7);
+    assert!(matches!(link.match_reply(&header(xid, 0)), ReplyMatch::Unknown), "answered twice");
 }
 
 #[test]
 fn an_error_may_overtake_and_a_success_may_not() {
     let mut link = link(1);
     let xids: Vec<_> = (0..3).map(|n| send(&mut link, n)).collect();
-    assert!(matches!(link.answer(&header(xids[1], 0)), ReplyMatch::OutOfOrder));
-    assert_eq!(token(link.answer(&header(xids[1], -6))), 1);
-    assert!(matches!(link.answer(&header(xids[1], -6)), ReplyMatch::Unknown));
-    assert_eq!(token(link.answer(&header(xids[0], 0))), 0);
-    assert_eq!(token(link.answer(&header(xids[2], 0))), 2);
+    assert!(matches!(link.match_reply(&header(xids[1], 0)), ReplyMatch::OutOfOrder));
+    assert_eq!(token(link.match_reply(&header(xids[1], -6))), 1);
+    assert!(matches!(link.match_reply(&header(xids[1], -6)), ReplyMatch::Unknown));
+    assert_eq!(token(link.match_reply(&header(xids[0], 0))), 0);
+    assert_eq!(token(link.match_reply(&header(xids[2], 0))), 2);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn replies_return_the_time_of_their_requests_although_a_refusal_overtook_them() 
         link.send(&[0; 12], Sent::new(Owner::User(0), OpCode::GetData), None, *at);
     }
     for (xid, err) in [(2, -6), (1, 0), (3, 0), (4, 0)] {
-        match link.answer(&header(xid, err)) {
+        match link.match_reply(&header(xid, err)) {
             ReplyMatch::Found(answered) => {
                 assert_eq!(answered.at, times[xid as usize - 1], "{xid}")
             }
@@ -103,13 +103,13 @@ fn refusal_that_overtook_in_a_batch_has_its_turn_also_where_xids_wrap() {
     }
     link.send_batch(&batch, 7, 4, OpCode::GetData, Instant::now());
     // The last xid before the wrap-around, and the first one after it.
-    assert!(matches!(link.answer(&header(i32::MAX, -6)), ReplyMatch::Deferred));
-    assert!(matches!(link.answer(&header(1, -6)), ReplyMatch::Deferred));
+    assert!(matches!(link.match_reply(&header(i32::MAX, -6)), ReplyMatch::Deferred));
+    assert!(matches!(link.match_reply(&header(1, -6)), ReplyMatch::Deferred));
     assert!(link.take_due_refusal().is_none(), "one comes before them");
-    assert!(matches!(link.answer(&header(i32::MAX - 1, 0)), ReplyMatch::Found(_)));
+    assert!(matches!(link.match_reply(&header(i32::MAX - 1, 0)), ReplyMatch::Found(_)));
     assert_eq!(link.take_due_refusal().map(|header| header.xid), Some(i32::MAX));
-    assert!(matches!(link.answer(&header(i32::MAX, -6)), ReplyMatch::Found(_)));
+    assert!(matches!(link.match_reply(&header(i32::MAX, -6)), ReplyMatch::Found(_)));
     assert_eq!(link.take_due_refusal().map(|header| header.xid), Some(1));
-    assert!(matches!(link.answer(&header(1, -6)), ReplyMatch::Found(_)));
-    assert_eq!(token(link.answer(&header(2, 0))), 7);
+    assert!(matches!(link.match_reply(&header(1, -6)), ReplyMatch::Found(_)));
+    assert_eq!(token(link.match_reply(&header(2, 0))), 7);
 }

@@ -8,12 +8,12 @@
 //! Before a SASL exchange is complete, nothing else is sent: a server that requires SASL answers a
 //! ping with an error and closes the connection.
 //!
-//! Such a server accepts the session of a client without SASL, and refuses its first request.
+//! If a client has no SASL, such a server accepts the session but refuses the first request.
 //! Servers before 3.6 do not know multi_read, and close the connection on which it is sent. So the
 //! client sends a first request that changes nothing (the probe), and waits for the reply before it
 //! reports itself as connected. The probe is a multi_read of one node, or a ping if the server is
-//! known to be old. It costs no round trip: it goes out together with the handshake, or with the
-//! credentials, which some servers accept in place of SASL.
+//! known to be old. The probe costs no round trip: it goes out together with the handshake, or with
+//! the credentials, which some servers accept in place of SASL.
 //!
 //! If a server refuses the probe of a client without credentials, the caller may still add
 //! credentials. So the client connects again, without a probe: see [`LoginState`].
@@ -55,7 +55,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.merge_policy.is_on())
     }
 
-    /// Whether the server has accepted the session, but has not answered the multi_read yet.
+    /// Whether the server has accepted the session, but has not answered the multi_read probe yet.
     pub(crate) fn awaits_multi_read(&self) -> bool {
         let awaits = ProbeState::Sent(OpCode::MultiRead);
         self.link.as_ref().is_some_and(|l| l.phase != LinkPhase::Handshake && l.probe == awaits)
@@ -77,7 +77,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.auths.iter().any(|auth| auth.scheme == "digest")
     }
 
-    /// Adds credentials. `token` gets the first acknowledgement.
+    /// Adds credentials. The call `token` completes when a server first acknowledges them.
     pub(crate) fn add_auth(&mut self, scheme: String, credential: Secret, token: Option<T>) {
         let known = |auth: &Auth<T>| auth.scheme == scheme && auth.credential == credential;
         // If the credentials are already known, they are sent again now, but only once on each
@@ -92,8 +92,8 @@ impl<T, W: Clone> Machine<T, W> {
         if let Some(auth) = self.auths.get_mut(index) {
             auth.tokens.extend(token);
         }
-        // Credentials that are added before this point are sent after the handshake and the SASL
-        // exchange.
+        // During the handshake and the SASL exchange, only store the credentials. `send_auths`
+        // sends them afterwards.
         let is_ready =
             |link: &&mut Link<T, W>| link.phase != LinkPhase::Handshake && link.sasl.is_none();
         if let Some(link) = self.link.as_mut().filter(is_ready) {
@@ -112,7 +112,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.auths.iter_mut().flat_map(|auth| std::mem::take(&mut auth.tokens)).collect()
     }
 
-    /// The server has accepted the session: starts the authentication.
+    /// Starts the authentication, after the server has accepted the session.
     pub(super) fn authenticate(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let has_lease = self.lease_until().is_some_and(|until| now < until);
         let Some(link) = &mut self.link else { return };
@@ -123,9 +123,9 @@ impl<T, W: Clone> Machine<T, W> {
                 // A peer that is not authenticated yet may have granted any timeout.
                 let timeout =
                     self.negotiated_timeout.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
-                // The client needs the rest of the session's time to try the other servers, and
-                // leaves them more time while the lease lasts. But a server that was slow at the
-                // handshake also needs time for the SASL exchange.
+                // This server gets only a share of the timeout, so that time remains for the other
+                // servers. The share is smaller while the lease lasts. But even after a slow
+                // handshake, the SASL exchange gets a third of the timeout.
                 let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
                 link.reply_deadline = (link.handshake_at + share).max(now + timeout / 3);
                 send_token(link, &first, now);
@@ -144,35 +144,35 @@ impl<T, W: Clone> Machine<T, W> {
         self.send_auths(now, effects);
     }
 
-    /// Notes a connection that ended during its authentication. Returns whether the session has to
-    /// be given up.
+    /// If `link` ended during its authentication, counts a failed login. Returns true if the
+    /// session has to be given up.
     ///
     /// Each handshake renews the session on the servers, even if the login then fails or is not
     /// answered. A client that kept trying would keep its locks for ever, without being able to use
     /// or release them.
-    pub(super) fn is_locked_out(&mut self, link: &Link<T, W>) -> bool {
-        let has_served = self.state == SessionState::Disconnected && self.lease_from.is_some();
-        let has_nodes = has_served || self.attached;
+    pub(super) fn count_failed_login(&mut self, link: &Link<T, W>) -> bool {
+        let has_served = self.state == SessionState::Disconnected && self.lease_start.is_some();
+        let has_nodes = has_served || self.is_attaching;
         if link.phase != LinkPhase::Authenticating || link.read_only || !has_nodes {
             return false;
         }
         let now = link.handshake_at;
         let failed = match self.failed_logins {
-            Some(FailedLogins { first, last, count })
-                if now <= last + 2 * self.negotiated_timeout =>
+            Some(FailedLogins { first_at, last_at, count })
+                if now <= last_at + 2 * self.negotiated_timeout =>
             {
-                FailedLogins { first, last: now, count: count.saturating_add(1) }
+                FailedLogins { first_at, last_at: now, count: count.saturating_add(1) }
             }
             // After a long gap, the earlier handshakes were not what kept the session alive.
-            _ => FailedLogins { first: now, last: now, count: 1 },
+            _ => FailedLogins { first_at: now, last_at: now, count: 1 },
         };
         self.failed_logins = Some(failed);
-        failed.count >= MIN_FAILED_LOGINS && now >= failed.first + self.negotiated_timeout
+        failed.count >= MIN_FAILED_LOGINS && now >= failed.first_at + self.negotiated_timeout
     }
 
     fn send_auths(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
-        // The same limit as for a silent server.
+        // The heartbeat gives a silent server the same time.
         link.reply_deadline = now + self.negotiated_timeout * 2 / 3;
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
@@ -181,7 +181,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.establish_if_authenticated(now, effects);
     }
 
-    /// Establishes the connection if the server has answered everything.
+    /// If the server has answered all credentials, the probe and every other request, establishes
+    /// the connection.
     fn establish_if_authenticated(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let is_authenticated = |link: &Link<T, W>| {
             link.phase == LinkPhase::Authenticating
@@ -238,7 +239,7 @@ impl<T, W: Clone> Machine<T, W> {
             link.probe = ProbeState::Answered;
             self.establish_if_authenticated(now, effects);
         } else if let Some(at) = link.heartbeat.on_pong() {
-            self.note_reply(OpCode::Ping, header.err, at);
+            self.extend_lease_after_reply(OpCode::Ping, header.err, at);
         }
         Ok(())
     }
@@ -254,8 +255,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.check_reply(OpCode::Sync, header.err, &[])?;
         if header.err == 0 {
             // From now on, the zxid in the handshake keeps the client away from servers that are
-            // behind. A session that began on a read-only server already has such a zxid. That zxid
-            // must stay, so that the session's watches report what has happened since.
+            // behind. A session that began on a read-only server already has such a zxid. Keep that
+            // older zxid, so that the session's watches report the changes after it.
             if self.last_zxid == 0 {
                 self.last_zxid = header.zxid.max(0);
             }
@@ -267,7 +268,7 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// Handles the reply to the multi_read that is the probe.
+    /// Handles the reply to the multi_read probe.
     pub(super) fn on_probe(
         &mut self,
         header: &ReplyHeader,
@@ -289,8 +290,9 @@ impl<T, W: Clone> Machine<T, W> {
         Ok(())
     }
 
-    /// Notes that the server requires a login that the client lacks. Unless the caller may still
-    /// log in, later connections probe for this before they are reported as connected.
+    /// Notes that the server requires a login that the client lacks. Later connections probe for
+    /// that requirement before they are reported as connected, except while the caller may still
+    /// log in.
     pub(super) fn login_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
         if let Some(link) = &self.link {
@@ -363,8 +365,8 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
 
-/// Servers raise a short session timeout to two of their ticks, which is 4 s by default. The time
-/// limit of a login follows a raised timeout only up to this value.
+/// Servers raise a short session timeout to two of their ticks, which is 4 s by default. When the
+/// time limit of a login is computed, a raised timeout counts only up to this value.
 const MAX_RAISED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of failed logins in a row after which the session may be given up. Fewer failures may

@@ -16,8 +16,8 @@ use crate::session::state::SessionState;
 use crate::session::watches::Watches;
 
 impl<T, W: Clone> Machine<T, W> {
-    /// Notes that the server has closed the connection. If the server is Keeper, returns the opcode
-    /// that it probably does not know.
+    /// Notes that the server has closed the connection. If the server is ClickHouse Keeper and
+    /// probably does not know the opcode of the oldest request, returns that opcode.
     pub(crate) fn on_closed_by_server(&mut self, now: Instant) -> Option<OpCode> {
         let link = self.link.as_ref().filter(|link| link.is_keeper && self.is_serving())?;
         let op = link.front_op().filter(|op| op.needs_server_3_5())?;
@@ -38,8 +38,9 @@ impl<T, W: Clone> Machine<T, W> {
         if old_state.is_connected() {
             effects.push(Effect::Announce(self.state));
         }
-        // After an expiry the connection is closed too.
-        if self.id != 0 && self.is_locked_out(&link) {
+        // This function also runs after an expiry. The id is then 0, and there is no session to
+        // give up.
+        if self.id != 0 && self.count_failed_login(&link) {
             self.expire(effects);
             self.was_locked_out = true;
         }
@@ -51,13 +52,13 @@ impl<T, W: Clone> Machine<T, W> {
         failure: Failure,
         effects: &mut Effects<T, W>,
     ) {
-        // The replies that have arrived belong to the first batch.
-        let mut answers = link.take_answers();
+        // The replies that were collected so far belong to the oldest batch in flight.
+        let mut answers = link.take_batch_replies();
         let mut count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
-        // Collects the frames of the current batch for a resend. `None` if a part of it was sent.
+        // The frames to resend; `None` if part of the current batch was already sent.
         let mut batch = if count == 0 { Some(Buffer::default()) } else { None };
         let mut is_too_large =
-            self.is_too_large(link.partial_write_len()) && failure == CONNECTION_LOST;
+            self.count_partial_write(link.partial_write_len()) && failure == CONNECTION_LOST;
         for LostRequest { sent, change, unsent } in link.drain() {
             if sent.is_in_batch() {
                 count += 1;
@@ -73,8 +74,8 @@ impl<T, W: Clone> Machine<T, W> {
             }
             let op = sent.op;
             let (unsent, failure) = match unsent {
-                // The first unsent request is the one that was partly written. It fails instead of
-                // being resent.
+                // The first unsent request is the one that was partly written. If it seems too
+                // large, it fails instead of being resent.
                 Some(_) if std::mem::take(&mut is_too_large) && !sent.is_in_batch() => {
                     (None, Failure::ConnectionLoss { sent: false })
                 }
@@ -124,18 +125,18 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Records the size of the request that was partly written when the connection ended, if any.
-    /// Returns whether that request must not be sent again. It may exceed the server's limit: the
-    /// server then closes each connection on which the request arrives, and the calls of all other
-    /// threads fail too.
-    fn is_too_large(&mut self, partial_len: Option<usize>) -> bool {
+    /// Counts the connections in a row that ended in the middle of a request of `partial_len`
+    /// bytes. `None` means that no request was partly written. Returns true if the request must not
+    /// be sent again, because it may exceed the server's size limit. The server closes each
+    /// connection on which such a request arrives, and the calls of all other threads fail too.
+    fn count_partial_write(&mut self, partial_len: Option<usize>) -> bool {
         let Some(len) = partial_len else {
             self.partial_writes = PartialWrites::default();
             return false;
         };
         let count = if len == self.partial_writes.len { self.partial_writes.count + 1 } else { 1 };
         self.partial_writes = PartialWrites { len, count };
-        count >= MAX_PARTIAL_SENDS
+        count >= MAX_PARTIAL_WRITES
     }
 
     /// Asks the server to end the session, and returns whether the request was queued. The reply is
@@ -173,8 +174,8 @@ impl<T, W: Clone> Machine<T, W> {
         self.end_all_watches(state, effects);
     }
 
-    /// Handles a server's report that the session has expired. The caller closes the connection, on
-    /// which nothing has been sent but the handshake.
+    /// Handles a server's report that the session has expired. The caller closes the connection,
+    /// which has carried only the handshake.
     pub(super) fn expire(&mut self, effects: &mut Effects<T, W>) {
         self.epoch += 1;
         self.enter(SessionState::Expired, effects);
@@ -186,7 +187,7 @@ impl<T, W: Clone> Machine<T, W> {
             self.previous_session_zxid.max(std::mem::take(&mut self.last_zxid));
         self.ephemerals = Ephemerals::default();
         self.first_timeout = None;
-        self.lease_from = None;
+        self.lease_start = None;
         self.failed_logins = None;
         self.was_locked_out = false;
         self.may_have_ended = false;
@@ -206,7 +207,7 @@ impl<T, W: Clone> Machine<T, W> {
     /// Starts a new session after an expiry.
     pub(crate) fn renew(&mut self, effects: &mut Effects<T, W>) {
         if self.state == SessionState::Expired {
-            self.attached = false;
+            self.is_attaching = false;
             self.enter(SessionState::Connecting, effects);
             effects.push(Effect::Announce(self.state));
         }
@@ -227,5 +228,6 @@ impl<T, W: Clone> Machine<T, W> {
     }
 }
 
-/// How many connections may end in the middle of the same request.
-const MAX_PARTIAL_SENDS: u32 = 3;
+/// After this many connections in a row have ended in the middle of the same request, that request
+/// is not sent again.
+const MAX_PARTIAL_WRITES: u32 = 3;

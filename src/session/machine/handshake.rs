@@ -50,7 +50,8 @@ impl<T, W: Clone> Machine<T, W> {
             self.password = answer.password.into();
             granted = granted.min(*self.first_timeout.get_or_insert(granted));
         }
-        // Such a server also cannot change the timeout of a session that the other servers know.
+        // A server without a quorum also cannot change the timeout of a session that the other
+        // servers know.
         if !read_only || self.id == 0 {
             self.negotiated_timeout = granted;
         }
@@ -68,14 +69,14 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Whether the servers with a quorum may still have the session. A server without a quorum does
-    /// not know the latest sessions. Before 3.7, it also expires each session whose client is
-    /// connected to another server.
+    /// not know the latest sessions. Before 3.7, such a server also expires each session whose
+    /// client is connected to another server.
     fn may_be_valid_elsewhere(&self, now: Instant) -> bool {
-        self.attached || self.lease_until().is_some_and(|until| now < until)
+        self.is_attaching || self.lease_until().is_some_and(|until| now < until)
     }
 }
 
-/// Returns the error message if the server has answered the handshake with a bare reply header.
+/// If the server has refused the handshake with a bare reply header, returns the error message.
 fn handshake_refusal(bytes: &[u8]) -> Option<String> {
     let header = ReplyHeader::decode(&mut Reader::new(bytes)).ok()?;
     match Code::from_raw(header.err) {

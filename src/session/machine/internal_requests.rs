@@ -10,12 +10,12 @@ use crate::proto::opcode::OpCode;
 use crate::proto::request::WatchedRead;
 use crate::session::link::{Link, Owner, ProbeState};
 
-/// Sends the probe, unless it was already sent or is not needed. With `catches_up`, a `sync`
-/// precedes it.
-pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, catches_up: bool, now: Instant) {
+/// Sends the probe, unless it was already sent or is not needed. With `needs_sync`, a `sync`
+/// precedes the probe.
+pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, needs_sync: bool, now: Instant) {
     let ProbeState::Due(op) = link.probe else { return };
     link.probe = ProbeState::Sent(op);
-    if catches_up {
+    if needs_sync {
         send_sync(link, Owner::CatchUp, now);
     }
     if op == OpCode::Ping {

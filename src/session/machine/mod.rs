@@ -33,7 +33,7 @@ use crate::session::link::{Link, LinkPhase, Owner, ProbeState, Sent};
 use crate::session::request::Request;
 use crate::session::sasl::Mechanism;
 use crate::session::state::SessionState;
-use crate::session::watches::{Disarm, WatchId, WatchKind, Watches};
+use crate::session::watches::{ServerRepair, WatchId, WatchKind, Watches};
 
 /// The machine's fixed options.
 #[derive(Clone, Debug)]
@@ -44,10 +44,10 @@ pub(crate) struct Options {
     pub(crate) read_only: bool,
     /// The first xid of each connection. Always 1, except in tests of the wrap-around.
     pub(crate) first_xid: i32,
-    /// Whether to find out on the first connection whether the server requires a login that the
-    /// client lacks.
+    /// Whether the server may require a login that the client lacks. If so, the first connection
+    /// sends a probe to find out.
     pub(crate) may_need_sasl: bool,
-    /// The size of the largest reply that is read.
+    /// The size in bytes of the largest reply that the client accepts.
     pub(crate) max_reply: usize,
     /// The size of the largest request that the servers accept.
     pub(crate) max_request: usize,
@@ -72,7 +72,7 @@ impl Handover {
 struct Auth<T> {
     scheme: String,
     credential: Secret,
-    /// The calls that wait for an acknowledgement.
+    /// The calls that wait for the server to acknowledge these credentials.
     tokens: Vec<T>,
 }
 
@@ -80,12 +80,12 @@ struct Auth<T> {
 #[derive(Clone, Copy)]
 struct FailedLogins {
     /// The times of the first and the last handshake of the series.
-    first: Instant,
-    last: Instant,
+    first_at: Instant,
+    last_at: Instant,
     count: u32,
 }
 
-/// A series of connections that ended in the middle of a request of the same size.
+/// A series of connections that each ended while a request of `len` bytes was partly written.
 #[derive(Clone, Copy, Default)]
 struct PartialWrites {
     len: usize,
@@ -114,22 +114,26 @@ pub(crate) struct Machine<T, W> {
     epoch: u64,
     id: i64,
     password: Secret,
-    /// Whether the user supplied the session, which is either re-attached or fails.
-    attached: bool,
+    /// Whether the user supplied the session, and no server has accepted it yet. Such a session is
+    /// either re-attached or fails.
+    is_attaching: bool,
     last_zxid: i64,
-    /// The last zxid that earlier sessions have seen, until a server has caught up with it. A new
-    /// session may be local to a server that lags, and its handshake does not reveal the lag.
+    /// The last zxid that earlier sessions have seen, or 0 once a server has caught up with that
+    /// zxid. A new session may be local to a server that lags, and its handshake does not reveal
+    /// the lag.
     previous_session_zxid: i64,
     negotiated_timeout: Duration,
     /// The timeout that the session was created with. The servers may grant a longer timeout later,
-    /// but their log has only the first timeout, and they return to it when they restart.
+    /// but their log has only the first timeout, which applies again after they restart.
     first_timeout: Option<Duration>,
-    /// The time at which the latest answered request was sent.
-    lease_from: Option<Instant>,
-    /// Whether only replies of the leader extend the lease, and the heartbeat is a `sync`.
+    /// The send time of the latest request whose reply has extended the lease.
+    lease_start: Option<Instant>,
+    /// If true, only replies that involve the leader extend the lease, and the heartbeat is a
+    /// `sync` instead of a ping.
     pub(crate) needs_leader: bool,
-    /// Whether the session may have ended before its timeout: a server has reported that, or was
-    /// asked to end it. Only an accepted handshake proves that the session is still valid.
+    /// Whether the session may have ended before its timeout: a server has reported the session
+    /// expired, or was asked to close it. Only an accepted handshake proves that the session is
+    /// still valid.
     may_have_ended: bool,
     auths: Vec<Auth<T>>,
     /// The SASL mechanism for the next connection.
@@ -143,8 +147,8 @@ pub(crate) struct Machine<T, W> {
     merge_reads: bool,
     watches: Watches<W>,
     ephemerals: Ephemerals,
-    /// The number of events so far, which is the id of the last event.
-    events: u64,
+    /// The id of the last watch event. The ids count up from 1.
+    last_event_id: u64,
     pub(crate) missing: MissingFeatures,
     partial_writes: PartialWrites,
     link: Option<Link<T, W>>,
@@ -160,12 +164,12 @@ impl<T, W: Clone> Machine<T, W> {
             epoch: 1,
             id: 0,
             password: no_password(),
-            attached: false,
+            is_attaching: false,
             last_zxid: 0,
             previous_session_zxid: 0,
             negotiated_timeout: options.timeout,
             first_timeout: None,
-            lease_from: None,
+            lease_start: None,
             needs_leader: false,
             may_have_ended: false,
             auths: Vec::new(),
@@ -177,7 +181,7 @@ impl<T, W: Clone> Machine<T, W> {
             merge_reads: false,
             watches: Watches::new(),
             ephemerals: Ephemerals::default(),
-            events: 0,
+            last_event_id: 0,
             missing: MissingFeatures::default(),
             partial_writes: PartialWrites::default(),
             link: None,
@@ -193,10 +197,11 @@ impl<T, W: Clone> Machine<T, W> {
         self.first_timeout = session.timeout;
         self.negotiated_timeout =
             self.negotiated_timeout.min(session.timeout.unwrap_or(Duration::MAX));
-        self.attached = true;
+        self.is_attaching = true;
     }
 
-    /// Returns the data that another client needs to continue the session, if there is a session.
+    /// Returns the data that another client needs to continue the session, or `None` without a
+    /// session.
     pub(crate) fn handover(&self) -> Option<Handover> {
         if self.id == 0 {
             return None;
@@ -206,7 +211,7 @@ impl<T, W: Clone> Machine<T, W> {
 
     /// Whether the user supplied the session, and no server has accepted it yet.
     pub(crate) fn is_attached(&self) -> bool {
-        self.attached
+        self.is_attaching
     }
 
     pub(crate) fn state(&self) -> SessionState {
@@ -235,7 +240,7 @@ impl<T, W: Clone> Machine<T, W> {
         if self.may_have_ended {
             return None;
         }
-        self.lease_from.map(|from| from + self.negotiated_timeout)
+        self.lease_start.map(|from| from + self.negotiated_timeout)
     }
 
     /// Whether a server has reported the session expired, or was asked to end it, and no server has
@@ -263,7 +268,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.phase == LinkPhase::Serving)
     }
 
-    /// Whether further requests should wait until merged reads are answered.
+    /// Whether new requests should wait until some of the merged reads in flight are answered.
     pub(crate) fn is_saturated(&self) -> bool {
         self.link.as_ref().is_some_and(|link| link.merge_policy.is_saturated())
     }
@@ -283,17 +288,17 @@ impl<T, W: Clone> Machine<T, W> {
     pub(crate) fn received(&mut self, n: usize, now: Instant) {
         self.recorder.counters.bytes_received.add(n as u64);
         if let Some(link) = &mut self.link {
-            link.heartbeat.read(n, now);
+            link.heartbeat.on_bytes_received(n, now);
         }
     }
 
     /// Returns the size of the largest reply that may arrive next. Merged reads are answered
-    /// together, and each result may be as large as the reply to a single read. If their reply is
-    /// even larger, one of the results is too large.
+    /// together, and each result may be as large as the reply to a single read. If their reply
+    /// exceeds the returned size, at least one result is too large.
     pub(crate) fn largest_reply(&self) -> usize {
         match self.link.as_ref().map_or(1, Link::reads_answered_next) {
-            // The first bytes of another protocol read as a huge length. Do not wait for that many
-            // bytes.
+            // If the peer speaks another protocol, its first bytes look like a huge length. Do not
+            // wait for that many bytes.
             _ if self.awaits_handshake() => self.options.max_reply.min(1024 * 1024),
             1 => self.options.max_reply,
             reads => self.options.max_reply.saturating_mul(reads).max(MIN_MERGED_REPLY_LIMIT),
@@ -320,7 +325,7 @@ impl<T, W: Clone> Machine<T, W> {
         let heartbeat = Heartbeat::new(self.negotiated_timeout, now);
         let mut link = Link::new(heartbeat, now, handshake_timeout, self.options.first_xid);
         link.sasl = self.mechanism.take();
-        link.merge_policy.limit_len(self.options.max_request);
+        link.merge_policy.limit_frame_len(self.options.max_request);
         link.probe = if self.login == LoginState::Awaited && self.auths.is_empty() {
             // Servers that can require a login know multi_read.
             if self.merge_reads {
@@ -371,7 +376,8 @@ impl<T, W: Clone> Machine<T, W> {
             self.login = LoginState::Settled;
             link.heartbeat.restart_interval(link.handshake_at);
         }
-        let should_measure = self.ephemerals.count(op, &frame, self.options.max_request);
+        let should_measure =
+            self.ephemerals.add_created_paths(op, &frame, self.options.max_request);
         if count != 1 {
             link.send_batch(&frame, token, count, op, now);
         } else {
@@ -396,14 +402,14 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         effects: &mut Effects<T, W>,
     ) {
-        if let Some((sink, disarm)) = self.watches.remove(path, id) {
+        if let Some((sink, repair)) = self.watches.remove(path, id) {
             effects.push(Effect::Forget { id, sink });
-            self.disarm(path, disarm, now);
+            self.remove_server_watch(path, repair, now);
         }
     }
 
-    /// Removes all watches of a `WatcherType` from `path`, in this client only. Each gets its last
-    /// event.
+    /// Removes all watches of a `WatcherType` from `path`, in this client only. Each watch gets its
+    /// last event. Returns the number of removed watches.
     pub(crate) fn end_watches(
         &mut self,
         path: &str,
@@ -473,36 +479,36 @@ impl<T, W: Clone> Machine<T, W> {
         })
     }
 
-    /// The server has accepted the session and the credentials: restores the watches, then lets
-    /// requests through.
+    /// Restores the watches, then lets requests through. Call this once the server has accepted the
+    /// session and the credentials.
     fn establish(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         link.phase = LinkPhase::Serving;
-        // Only a login at a server with a quorum ends the series. A read-only server can neither
-        // release the session's locks nor end the session.
+        // The series of failed logins ends only at a server with a quorum. A read-only server can
+        // neither release the session's locks nor end the session.
         if !link.read_only {
             self.failed_logins = None;
         }
-        // A login does not renew the session, so the first ping counts from the handshake.
+        // A login does not renew the session, so the ping interval starts at the handshake.
         link.heartbeat.restart_interval(link.handshake_at);
         if self.login == LoginState::Awaited && !link.is_logged_in {
-            // Delay the first ping, which makes this server close the connection. The next
-            // handshake then renews the session.
+            // Without a login, this server closes the connection at the first ping. So delay that
+            // ping. The next handshake then renews the session.
             link.heartbeat.restart_interval(link.handshake_at + self.negotiated_timeout * 3 / 8);
         } else {
             self.login = LoginState::Settled;
         }
         let mut bytes = Vec::new();
         let max = SET_WATCHES_MAX_LEN.min(self.options.max_request);
-        self.watches.batches(max, |batch| {
+        self.watches.build_set_watches(max, |batch| {
             let needs_version_2 = batch.needs_set_watches2();
             let op = if needs_version_2 { OpCode::SetWatches2 } else { OpCode::SetWatches };
             bytes.clear();
             frame::append_request(&mut bytes, op, |out| batch.encode(out, self.last_zxid));
             link.send(&bytes, Sent::new(Owner::SetWatches, op), None, now);
-            link.replays.sent();
+            link.replays.on_request_sent();
         });
-        self.watches.each_replayed_twice(|path| link.replays.expect_twice(path));
+        self.watches.each_path_replayed_twice(|path| link.replays.expect_repeated_deletion(path));
         let read_only = link.read_only;
         self.enter(
             if read_only { SessionState::ReadOnly } else { SessionState::Connected },
@@ -516,13 +522,13 @@ impl<T, W: Clone> Machine<T, W> {
             let event = WatchedEvent::own(EventKind::Resync, path, state);
             effects.push(Effect::Fire { id, sink: sink.clone(), event, last: false });
         });
-        self.attached = false;
+        self.is_attaching = false;
     }
 
-    fn disarm(&mut self, path: &str, disarm: Disarm, now: Instant) {
-        let Disarm::Remove(watcher_type) = disarm else { return };
+    fn remove_server_watch(&mut self, path: &str, repair: ServerRepair, now: Instant) {
+        let ServerRepair::Remove(watcher_type) = repair else { return };
         if self.missing.contains(ServerFeature::RemoveWatches) {
-            // The watch remains on the server. It has at most one event, which is ignored.
+            // The watch remains on the server. It fires at most once, and that event is ignored.
             return;
         }
         let Some(link) = &mut self.link else { return };

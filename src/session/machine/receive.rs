@@ -22,7 +22,7 @@ use crate::session::failure::Failure;
 use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, next_xid};
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::request::{Arming, Change};
-use crate::session::watches::{Disarm, WatchId, WatchKind};
+use crate::session::watches::{ServerRepair, WatchId, WatchKind};
 
 impl<T, W: Clone> Machine<T, W> {
     /// Handles a frame, or the start of a frame that is too large to read.
@@ -55,13 +55,14 @@ impl<T, W: Clone> Machine<T, W> {
     /// without a quorum proves nothing, since the other servers may have expired the session.
     pub(super) fn extend_lease(&mut self, sent: Instant) {
         if self.link.as_ref().is_some_and(|link| !link.read_only) {
-            self.lease_from = self.lease_from.max(Some(sent));
+            self.lease_start = self.lease_start.max(Some(sent));
         }
     }
 
-    /// Extends the lease after a reply, if the reply proves enough. A follower that is cut off from
-    /// the leader still answers reads and pings, and refuses some writes by itself.
-    pub(super) fn note_reply(&mut self, op: OpCode, code: i32, sent: Instant) {
+    /// Extends the lease after a reply. With `needs_leader`, only a successful reply that involves
+    /// the leader counts: a follower that is cut off from the leader still answers reads and pings,
+    /// and refuses some writes by itself.
+    pub(super) fn extend_lease_after_reply(&mut self, op: OpCode, code: i32, sent: Instant) {
         if !self.needs_leader || code == 0 && op.reaches_leader() {
             self.extend_lease(sent);
         }
@@ -94,8 +95,8 @@ impl<T, W: Clone> Machine<T, W> {
             XID_NOTIFICATION => self.on_event(&header, reader.rest(), now, effects),
             XID_PING => self.on_pong(&header, now, effects),
             XID_AUTH => self.on_auth(&header, now, effects),
-            // The limit applies only to replies to callers. An event or a reply to the client
-            // itself must always be read, or it would break every new connection too.
+            // The size limit applies only to replies to callers. Events and replies to internal
+            // requests must always be read, or they would break every new connection too.
             _ if bytes.len() > self.largest_reply().max(ReplyHeader::LEN)
                 && self.link.as_ref().is_some_and(|link| link.is_from_caller(header.xid)) =>
             {
@@ -119,17 +120,17 @@ impl<T, W: Clone> Machine<T, W> {
         let zxid = if header.zxid > 0 { Some(header.zxid) } else { None };
         let state = self.state;
         let path = &*notification.path;
-        if self.link.as_mut().is_some_and(|link| link.replays.is_repeated(kind, path)) {
+        if self.link.as_mut().is_some_and(|link| link.replays.note_event(kind, path)) {
             return Ok(());
         }
         for (kind, path) in self.watches.interpret(kind, path, zxid).into_iter().flatten() {
-            self.events += 1;
-            let event_id = self.events;
-            let disarm = self.watches.fire(kind, path, |id, sink, path, last| {
+            self.last_event_id += 1;
+            let event_id = self.last_event_id;
+            let repair = self.watches.fire(kind, path, |id, sink, path, last| {
                 let event = WatchedEvent { kind, path: path.clone(), state, zxid, id: event_id };
                 effects.push(Effect::Fire { id, sink, event, last });
             });
-            self.disarm(path, disarm, now);
+            self.remove_server_watch(path, repair, now);
         }
         Ok(())
     }
@@ -145,7 +146,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.on_due_refusals(now, effects)
     }
 
-    /// Handles the refusals that arrived out of order, and whose requests are now the oldest.
+    /// Handles each refusal that arrived out of order, once its request is the oldest in flight.
     fn on_due_refusals(
         &mut self,
         now: Instant,
@@ -175,14 +176,14 @@ impl<T, W: Clone> Machine<T, W> {
         if is_merge_refused && link.is_merged(header.xid) {
             return Err(Disconnect::NoMultiRead);
         }
-        if let Some(reads) = link.merged_reads(header.xid) {
-            return self.on_merged(header, reads, body, now, effects);
+        if let Some(reads) = link.merged_read_count(header.xid) {
+            return self.on_merged_reads_reply(header, reads, body, now, effects);
         }
-        match link.answer(header) {
+        match link.match_reply(header) {
             ReplyMatch::Found(answered) => {
                 let is_read = matches!(answered.sent.op, OpCode::GetData | OpCode::GetChildren);
                 if is_read && link.merge_policy.is_on() {
-                    link.merge_policy.replied(body.len(), Some(answered.at), now);
+                    link.merge_policy.on_read_reply(body.len(), Some(answered.at), now);
                 }
                 self.on_answer(answered, header, body, now, effects)
             }
@@ -193,9 +194,9 @@ impl<T, W: Clone> Machine<T, W> {
     }
 
     /// Splits the reply to merged reads. If the server refused the request as a whole, each read
-    /// was refused. If the results cannot be decoded, the next connection does not merge reads.
-    /// Otherwise no merged read would ever be answered.
-    fn on_merged(
+    /// was refused. If the results cannot be decoded, the next connection does not merge reads,
+    /// because merged reads would keep failing.
+    fn on_merged_reads_reply(
         &mut self,
         header: &ReplyHeader,
         reads: usize,
@@ -205,7 +206,7 @@ impl<T, W: Clone> Machine<T, W> {
     ) -> Result<(), Disconnect> {
         let Some(link) = &mut self.link else { return Ok(()) };
         let records = link.split_merged(now);
-        link.merge_policy.replied(body.len() / records.max(1), None, now);
+        link.merge_policy.on_read_reply(body.len() / records.max(1), None, now);
         let mut results = None;
         if header.err == 0 {
             results = Some(Results::new(body, records).map_err(|_| Disconnect::NoMultiRead)?);
@@ -223,7 +224,7 @@ impl<T, W: Clone> Machine<T, W> {
                     body = result;
                 }
             }
-            let ReplyMatch::Found(answered) = link.answer(&single_header) else {
+            let ReplyMatch::Found(answered) = link.match_reply(&single_header) else {
                 return Err(protocol_error("a reply does not belong to any request"));
             };
             let len = ReplyHeader::LEN + body.len();
@@ -251,7 +252,7 @@ impl<T, W: Clone> Machine<T, W> {
         // A SASL token does not renew the session on the server: see
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
-            self.note_reply(sent.op, header.err, at);
+            self.extend_lease_after_reply(sent.op, header.err, at);
         }
         if matches!(sent.owner, Owner::User(_) | Owner::InBatch) {
             let outcome = RequestOutcome::of_reply(sent.op, header.err, body);
@@ -260,7 +261,7 @@ impl<T, W: Clone> Machine<T, W> {
         if sent.is_in_batch() {
             self.record_zxid(header);
             if let Some(link) = &mut self.link {
-                link.answers().push(header.err, header.zxid, body);
+                link.batch_replies().push(header.err, header.zxid, body);
             }
             self.end_batch(sent.owner, effects);
             return self.check_reply(sent.op, header.err, body);
@@ -282,7 +283,7 @@ impl<T, W: Clone> Machine<T, W> {
                     }
                     Some(Change::Remove { path, watcher_type }) => {
                         if matches!(Code::from_raw(code), Code::Ok | Code::NoWatcher) {
-                            self.removed(&path, watcher_type, now, effects);
+                            self.on_watches_removed(&path, watcher_type, now, effects);
                         } else {
                             self.watches.on_remove_refused(&path);
                         }
@@ -323,12 +324,12 @@ impl<T, W: Clone> Machine<T, W> {
             Owner::Probe => self.on_probe(header, now, effects),
             Owner::SetWatches => {
                 if let Some(link) = &mut self.link {
-                    link.replays.answered();
+                    link.replays.on_reply();
                 }
                 Ok(())
             }
             Owner::InBatch => Ok(()),
-            // The session remains. There is nothing more to ask of this server.
+            // The session stays open, but the client has no further use for this connection.
             Owner::CloseSession if header.err != 0 => {
                 let why = Code::from_raw(header.err);
                 Err(protocol_error(&format!("the server refused to close the session: {why}")))
@@ -343,8 +344,8 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Notes what a reply with this code says about the server's features. Returns the code,
-    /// normalized to `Unimplemented` if it means that the server lacks a feature.
+    /// If `code` means that the server lacks a feature, records that feature and returns
+    /// `Unimplemented`. Otherwise returns `code`.
     #[inline]
     fn note_missing_feature(&mut self, op: OpCode, code: i32) -> i32 {
         if code == 0 {
@@ -390,11 +391,11 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Reports the replies of a batch, if this was its last request.
+    /// If `owner` belongs to the last request of a batch, reports the batch's replies.
     fn end_batch(&mut self, owner: Owner<T>, effects: &mut Effects<T, W>) {
         let Owner::User(token) = owner else { return };
         let Some(link) = &mut self.link else { return };
-        let answers = link.take_answers();
+        let answers = link.take_batch_replies();
         let count = u32::try_from(answers.len()).unwrap_or(u32::MAX);
         let outcome = Outcome::Batch(answers);
         effects.push(Effect::Done { token, outcome, count, armed: None });
@@ -414,13 +415,13 @@ impl<T, W: Clone> Machine<T, W> {
         };
         // A corrupted length would make the client skip bytes for ever. So only the reply to a
         // known request may be this large.
-        if !link.expects(header.xid) {
+        if !link.is_in_flight(header.xid) {
             return Err(protocol_error("a frame is too large"));
         }
         // If the reply to merged reads is too large, at least one result is too large. The client
         // cannot tell which, so all reads fail.
-        link.merge_policy.replied(len, None, now);
-        let reads = link.merged_reads(header.xid);
+        link.merge_policy.on_read_reply(len, None, now);
+        let reads = link.merged_read_count(header.xid);
         if reads.is_some() {
             link.split_merged(now);
         }
@@ -428,7 +429,7 @@ impl<T, W: Clone> Machine<T, W> {
         for _ in 0..reads.unwrap_or(1) {
             // A refusal may arrive early, but it never has a large body.
             let Some(ReplyMatch::Found(answered)) =
-                self.link.as_mut().map(|link| link.answer(&single_header))
+                self.link.as_mut().map(|link| link.match_reply(&single_header))
             else {
                 return Err(protocol_error("a reply arrived out of order"));
             };
@@ -438,7 +439,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.on_due_refusals(now, effects)
     }
 
-    /// Handles the reply to the oldest request, which is larger than the client accepts.
+    /// Handles a reply that is larger than the client accepts. It answers the oldest request.
     fn on_too_large(
         &mut self,
         AnsweredRequest { sent, change, at }: AnsweredRequest<T, W>,
@@ -449,7 +450,7 @@ impl<T, W: Clone> Machine<T, W> {
     ) -> Result<(), Disconnect> {
         match sent.owner {
             Owner::User(_) | Owner::InBatch => {
-                self.note_reply(sent.op, header.err, at);
+                self.extend_lease_after_reply(sent.op, header.err, at);
                 self.recorder.replied(sent.op, RequestOutcome::Failed, at, now);
             }
             Owner::Ephemerals => {
@@ -461,7 +462,7 @@ impl<T, W: Clone> Machine<T, W> {
         let failure = Failure::TooLarge { len, limit: self.options.max_reply };
         let Some(link) = &mut self.link else { return Ok(()) };
         if sent.is_in_batch() {
-            link.answers().push_failed(failure);
+            link.batch_replies().push_failed(failure);
             self.record_zxid(header);
             self.end_batch(sent.owner, effects);
             return Ok(());
@@ -489,8 +490,8 @@ impl<T, W: Clone> Machine<T, W> {
         watches
     }
 
-    /// Enters a watch into the table or discards it, depending on the reply. Returns the watch, if
-    /// it was set, and whether the connection can be kept.
+    /// Enters a watch into the table or discards it, depending on the reply. Returns the watch
+    /// (`None` if it was not set), and an error if the connection must be closed.
     fn register_watch(
         &mut self,
         arming: Arming<W>,
@@ -498,40 +499,41 @@ impl<T, W: Clone> Machine<T, W> {
         code: i32,
         now: Instant,
         effects: &mut Effects<T, W>,
-    ) -> (Option<ArmedWatch>, Result<(), Disconnect>) {
+    ) -> (Option<RegisteredWatch>, Result<(), Disconnect>) {
         let Arming { path, kind, id, sink } = arming;
         let kind = match (op, Code::from_raw(code)) {
             (_, Code::Ok) => kind,
             // The only failure that sets a watch: `exists` waits for the node to be created.
             (OpCode::Exists, Code::NoNode) => WatchKind::Exist,
             _ => {
-                let disarm = self.watches.on_arm_failed(&path, kind);
+                let repair = self.watches.on_add_failed(&path, kind);
                 effects.push(Effect::Forget { id, sink });
-                return (None, self.repair_watches(&path, disarm, now));
+                return (None, self.repair_watches(&path, repair, now));
             }
         };
-        self.watches.armed(&path, kind, id, sink);
+        self.watches.on_added(&path, kind, id, sink);
         (Some((path, id)), Ok(()))
     }
 
-    /// Restores the watches that the server must have, on a new connection if necessary.
+    /// Makes the server's watches on `path` match the table. Returns an error if only a new
+    /// connection can do that.
     fn repair_watches(
         &mut self,
         path: &str,
-        disarm: Disarm,
+        repair: ServerRepair,
         now: Instant,
     ) -> Result<(), Disconnect> {
-        if disarm == Disarm::Reconnect {
+        if repair == ServerRepair::Reconnect {
             return Err(protocol_error(
                 "the server refused a persistent watch that is still in use",
             ));
         }
-        self.disarm(path, disarm, now);
+        self.remove_server_watch(path, repair, now);
         Ok(())
     }
 
     /// Removes the watches of a `WatcherType` from `path`, as the server has done.
-    fn removed(
+    fn on_watches_removed(
         &mut self,
         path: &str,
         watcher_type: WatcherType,
@@ -539,13 +541,13 @@ impl<T, W: Clone> Machine<T, W> {
         effects: &mut Effects<T, W>,
     ) {
         let state = self.state;
-        let disarm = self.watches.removed(path, watcher_type, |path, id, sink| {
+        let repair = self.watches.on_removed(path, watcher_type, |path, id, sink| {
             let event = ended_event(path, state);
             effects.push(Effect::Fire { id, sink, event, last: true });
         });
-        self.disarm(path, disarm, now);
+        self.remove_server_watch(path, repair, now);
     }
 }
 
 /// A watch that was set: its path on the server, and its id.
-type ArmedWatch = (Arc<str>, WatchId);
+type RegisteredWatch = (Arc<str>, WatchId);

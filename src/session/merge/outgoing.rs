@@ -18,8 +18,8 @@ use crate::session::merge::policy::{MAX_RECORDS, MERGE_OVERHEAD, MergePolicy, Re
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     bytes: Vec<u8>,
-    written: usize,
-    /// The last frame, if reads can join it.
+    written_len: usize,
+    /// The last frame, or `None` if no read can be merged into it.
     open: Option<OpenFrame>,
     /// Whether the memory of `bytes` contains a secret.
     has_secret: bool,
@@ -29,45 +29,49 @@ pub(crate) struct Outgoing {
 struct OpenFrame {
     start: usize,
     reads: usize,
-    /// The number of reads without duplicates of the preceding read.
+    /// The number of reads that are encoded in the frame. A duplicate of the preceding read is not
+    /// encoded.
     records: usize,
     /// Whether the frame has reached its limit, so that no further read may join.
     is_full: bool,
-    last: ReadId,
+    last_read: ReadId,
 }
 
 impl Outgoing {
-    /// Returns the bytes to write now. With `hold`, the last frame waits if further reads can join
-    /// it.
+    /// Returns the bytes to write now. If `hold` is true and further reads can join the last frame,
+    /// that frame is left out.
     pub(crate) fn pending(&self, hold: bool) -> &[u8] {
         let end = match self.open {
             Some(OpenFrame { start, is_full: false, .. }) if hold => start,
             _ => self.bytes.len(),
         };
-        self.bytes.get(self.written..end).unwrap_or_default()
+        self.bytes.get(self.written_len..end).unwrap_or_default()
     }
 
     pub(crate) fn wrote(&mut self, n: usize) {
-        self.written += n;
-        if self.open.is_some_and(|open| self.written > open.start) {
+        self.written_len += n;
+        if self.open.is_some_and(|open| self.written_len > open.start) {
             self.open = None;
         }
-        if self.written >= self.bytes.len() {
+        if self.written_len >= self.bytes.len() {
             self.zeroize_secret();
             self.bytes.clear();
-            self.written = 0;
-            // Frees the memory of a large write, which would otherwise be kept as long as the
-            // connection.
+            self.written_len = 0;
+            // Free the memory of a large write, which would otherwise stay allocated until the
+            // connection ends.
             if self.bytes.capacity() > MAX_IDLE_CAPACITY {
                 self.bytes.shrink_to(MAX_IDLE_CAPACITY);
             }
-        } else if self.written >= MAX_IDLE_CAPACITY && self.written * 2 >= self.bytes.len() {
+        } else if self.written_len >= MAX_IDLE_CAPACITY && self.written_len * 2 >= self.bytes.len()
+        {
             // On a slow connection, the buffer may never become empty. So remove the written frames
-            // now; each byte is moved at most once per written byte.
-            let written = frames(&self.bytes).take_while(|frame| frame.end <= self.written).last();
+            // now. Half of the buffer is written, so this moves about one byte per written byte at
+            // most.
+            let written =
+                frames(&self.bytes).take_while(|frame| frame.end <= self.written_len).last();
             let end = written.map_or(0, |frame| frame.end);
             self.bytes.drain(..end);
-            self.written -= end;
+            self.written_len -= end;
             self.open = self.open.map(|open| OpenFrame { start: open.start - end, ..open });
         }
     }
@@ -76,13 +80,13 @@ impl Outgoing {
     /// everything is written, or when it is dropped.
     pub(crate) fn make_room_for_secret(&mut self, len: usize) {
         self.has_secret = true;
-        self.make_room(len);
+        self.reserve_if_secret(len);
     }
 
-    /// Reserves space for `len` more bytes if the buffer holds a secret. A normal reallocation
+    /// If the buffer holds a secret, reserves space for `len` more bytes. A normal reallocation
     /// would leave a copy of the secret in the old memory.
     #[inline]
-    fn make_room(&mut self, len: usize) {
+    fn reserve_if_secret(&mut self, len: usize) {
         if self.has_secret {
             self.grow_and_zeroize(len);
         }
@@ -110,7 +114,7 @@ impl Outgoing {
     /// Appends frames without an ordinary xid: handshake, ping, credentials.
     pub(crate) fn write_raw(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.open = None;
-        self.make_room(PING_LEN);
+        self.reserve_if_secret(PING_LEN);
         write(&mut self.bytes);
     }
 
@@ -122,18 +126,18 @@ impl Outgoing {
     }
 
     /// Returns the number of reads in the frame that further reads can join.
-    pub(crate) fn open_reads(&self) -> usize {
+    pub(crate) fn open_frame_reads(&self) -> usize {
         self.open.map_or(0, |open| open.reads)
     }
 
-    /// Ends the merging.
+    /// Closes the last frame, so that no further read joins it.
     pub(crate) fn close(&mut self) {
         self.open = None;
     }
 
     /// Appends a plain read, or merges it with the reads before it as far as `policy` allows.
-    /// Returns how many reads its frame has now, and whether this read was left out as a duplicate
-    /// of the last read. The frame has the xid of its first read.
+    /// Returns the number of reads in the last frame, and whether this read was left out as a
+    /// duplicate of the preceding read. The frame has the xid of its first read.
     pub(crate) fn push_read(
         &mut self,
         frame: &[u8],
@@ -143,7 +147,7 @@ impl Outgoing {
     ) -> (usize, bool) {
         if let Some(open) = &mut self.open {
             // Compare the id first, because that is quick. Different reads seldom have the same id.
-            if open.last == read
+            if open.last_read == read
                 && !open.is_full
                 && merged::ends_with(&self.bytes, open.start, frame)
             {
@@ -153,19 +157,21 @@ impl Outgoing {
             }
         }
         let room = policy.max_len().saturating_sub(frame.len());
-        self.make_room(frame.len() + MERGE_OVERHEAD);
+        self.reserve_if_secret(frame.len() + MERGE_OVERHEAD);
         match &mut self.open {
             Some(open)
-                if !open.is_full && policy.has_room() && self.bytes.len() - open.start <= room =>
+                if !open.is_full
+                    && policy.allows_more_records()
+                    && self.bytes.len() - open.start <= room =>
             {
                 merged::merge(&mut self.bytes, open.start, frame);
                 if open.records == 1 {
-                    policy.add_record(open.last);
+                    policy.add_record(open.last_read);
                 }
                 policy.add_record(read);
                 open.reads += 1;
                 open.records += 1;
-                open.last = read;
+                open.last_read = read;
                 open.is_full = open.reads >= policy.max_reads() || open.records >= MAX_RECORDS;
                 (open.reads, false)
             }
@@ -176,7 +182,7 @@ impl Outgoing {
                     reads: 1,
                     records: 1,
                     is_full,
-                    last: read,
+                    last_read: read,
                 });
                 self.append(frame, xid);
                 (1, false)
@@ -186,7 +192,7 @@ impl Outgoing {
 
     #[inline]
     fn append(&mut self, frame: &[u8], xid: i32) {
-        self.make_room(frame.len());
+        self.reserve_if_secret(frame.len());
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frame);
         if let Some(field) = self.bytes.get_mut(start + 4..start + 8) {
@@ -196,9 +202,9 @@ impl Outgoing {
 
     /// Returns the size of the request that is partly written, if any.
     pub(crate) fn partial_write_len(&self) -> Option<usize> {
-        let frame = frames(&self.bytes).find(|frame| frame.end > self.written)?;
+        let frame = frames(&self.bytes).find(|frame| frame.end > self.written_len)?;
         let start = frame.end - frame.bytes.len();
-        if start < self.written && frame.xid > 0 { Some(frame.bytes.len()) } else { None }
+        if start < self.written_len && frame.xid > 0 { Some(frame.bytes.len()) } else { None }
     }
 
     /// Returns the ordinary requests that the server cannot have received, each in a frame of its
@@ -207,7 +213,7 @@ impl Outgoing {
         &self,
         is_merged: impl Fn(i32) -> bool,
     ) -> impl Iterator<Item = Cow<'_, [u8]>> {
-        let unsent = |frame: &Frame<'_>| frame.end > self.written && frame.xid > 0;
+        let unsent = |frame: &Frame<'_>| frame.end > self.written_len && frame.xid > 0;
         frames(&self.bytes).filter(unsent).flat_map(move |frame| {
             if is_merged(frame.xid) {
                 merged::separate(frame.bytes).map(Cow::Owned).collect()
@@ -331,7 +337,7 @@ mod tests {
             read(out, "/a", &mut MergePolicy::new());
             out.wrote(out.pending(true).len());
             read(out, "/b", &mut MergePolicy::new());
-            assert_eq!(out.open_reads(), 2);
+            assert_eq!(out.open_frame_reads(), 2);
         }
         assert!(behind.bytes == alone.bytes);
     }

@@ -2,21 +2,21 @@
 //!
 //! A server spends far more time on a request than on one more read in a multi_read. So a client
 //! with many reads merges them. A client with few reads gains nothing, and its reads must not wait.
-//! So, as in Nagle's algorithm, the first [few frames](NEAR_WINDOW) are sent at once, and further reads
-//! are held back only while those frames are in flight. Reads are held back only if the server is
-//! [near](NEAR_LATENCY), because a round trip to a distant server costs more than merging saves. If the
-//! server answers as fast as a server on the [same machine](SAME_HOST_LATENCY), only one frame is in
-//! flight: the wait is short, and the server may need the CPU of the callers.
+//! So, as in Nagle's algorithm, the first [few frames](NEAR_WINDOW) are sent at once, and further
+//! reads are held back only while those frames are in flight. Reads are held back only if the
+//! server is [near](NEAR_LATENCY), because a round trip to a distant server costs more than merging
+//! saves. If the server answers as fast as a server on the [same machine](SAME_HOST_LATENCY), only
+//! one frame is in flight: the wait is short, and the server may need the CPU of the callers.
 //!
-//! Any node may have 1 MB by the time it is read, however small it was before. So the limits rest
-//! on that worst case, in which merged reads cost a server more memory than single ones in two ways:
+//! Any node may have 1 MB by the time it is read, however small it was before. So the limits assume
+//! that size. Merged reads then cost a server more memory than single reads, in two ways:
 //!
 //! * The server holds a whole reply up to three times while it builds the reply. So a frame has at
 //!   most [`MAX_RECORDS`] records.
 //! * Single reads of one node share a reply, but each record gets its own copy. So at most
-//!   [`MAX_COPIES`] records in flight read a node that another record reads too.
+//!   [`MAX_REPEATED_RECORDS`] records in flight read a node that another record reads too.
 //!
-//! Frames are smaller still, unless recent replies have been small.
+//! Frames reach these limits only if recent replies have been small.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -27,21 +27,23 @@ use std::time::{Duration, Instant};
 pub(crate) struct MergePolicy {
     /// Whether the server knows multi_read.
     is_on: bool,
-    /// The size of recent replies to one read. It rises at once and falls slowly.
-    reply_len: usize,
-    /// The time of the last of these replies.
+    /// The expected size of the reply to one read. A larger reply raises it at once, and smaller
+    /// replies lower it slowly.
+    expected_reply_len: usize,
+    /// The time of the last reply to a read.
     replied_at: Option<Instant>,
-    /// How many frames may be in flight before reads wait for others to join them. It falls when a
-    /// request is answered quickly.
+    /// How many frames may be in flight before reads wait for others to join them. This limit falls
+    /// when a read is answered quickly.
     window: usize,
-    /// Set for a while after a slow reply, because a near server may have become slow.
+    /// The time until which the server counts as slow. A slow reply sets it, because a near server
+    /// may have become slow.
     slow_until: Option<Instant>,
-    /// The size of the largest frame of merged reads.
+    /// The size limit for a frame of merged reads, in bytes.
     max_len: usize,
     /// For each read, the number of its records in the merged frames in flight.
-    in_flight: HashMap<ReadId, usize>,
+    records_per_read: HashMap<ReadId, usize>,
     /// The total number of these records.
-    records: usize,
+    record_count: usize,
 }
 
 /// A hash that identifies the read of a node. Collisions are rare.
@@ -68,18 +70,18 @@ impl MergePolicy {
     pub(crate) fn new() -> Self {
         Self {
             is_on: false,
-            reply_len: INITIAL_REPLY_LEN,
+            expected_reply_len: INITIAL_REPLY_LEN,
             replied_at: None,
             window: usize::MAX,
             slow_until: None,
             max_len: MAX_FRAME_LEN,
-            in_flight: HashMap::new(),
-            records: 0,
+            records_per_read: HashMap::new(),
+            record_count: 0,
         }
     }
 
     /// Sets the size of the largest request that the server accepts.
-    pub(crate) fn limit_len(&mut self, max_request: usize) {
+    pub(crate) fn limit_frame_len(&mut self, max_request: usize) {
         self.max_len = MAX_FRAME_LEN.min(max_request.saturating_sub(MERGE_OVERHEAD));
     }
 
@@ -100,7 +102,7 @@ impl MergePolicy {
     /// Returns how many reads may be merged. Their replies arrive as one frame, which delays all
     /// later replies, so its expected size is limited.
     pub(crate) fn max_reads(&self) -> usize {
-        (MAX_REPLY_LEN / self.reply_len.max(1)).clamp(1, MAX_READS)
+        (MAX_REPLY_LEN / self.expected_reply_len.max(1)).clamp(1, MAX_READS)
     }
 
     /// Whether to hold reads back for merging while `frames` frames are in flight. `frames`
@@ -110,30 +112,35 @@ impl MergePolicy {
         frames > self.window
     }
 
-    /// Whether [`MAX_COPIES`] allows further reads to be merged.
+    /// Whether [`MAX_REPEATED_RECORDS`] allows further reads to be merged.
     #[inline]
-    pub(crate) fn has_room(&self) -> bool {
-        self.records - self.in_flight.len() < MAX_COPIES
+    pub(crate) fn allows_more_records(&self) -> bool {
+        self.record_count - self.records_per_read.len() < MAX_REPEATED_RECORDS
     }
 
-    /// Whether further requests should wait for a reply, after which more reads may be merged. That
-    /// is quicker than sending them now, unless the server is distant or slow.
+    /// Whether new requests should wait for the next reply, which makes room to merge more reads.
+    /// With a near and fast server, waiting is quicker than sending the requests now.
     #[inline]
     pub(crate) fn is_saturated(&self) -> bool {
-        let is_busy = || !self.has_room() || self.records > SATURATING_FRAMES * self.max_reads();
-        self.records > 0 && self.window <= NEAR_WINDOW && self.slow_until.is_none() && is_busy()
+        let is_busy = || {
+            !self.allows_more_records() || self.record_count > SATURATING_FRAMES * self.max_reads()
+        };
+        self.record_count > 0
+            && self.window <= NEAR_WINDOW
+            && self.slow_until.is_none()
+            && is_busy()
     }
 
     /// Counts a record of a merged frame.
     pub(crate) fn add_record(&mut self, read: ReadId) {
-        *self.in_flight.entry(read).or_default() += 1;
-        self.records += 1;
+        *self.records_per_read.entry(read).or_default() += 1;
+        self.record_count += 1;
     }
 
     /// Notes that a record of a merged frame was answered.
     pub(crate) fn remove_record(&mut self, read: ReadId) {
-        let Entry::Occupied(mut count) = self.in_flight.entry(read) else { return };
-        self.records -= 1;
+        let Entry::Occupied(mut count) = self.records_per_read.entry(read) else { return };
+        self.record_count -= 1;
         *count.get_mut() -= 1;
         if *count.get() == 0 {
             count.remove();
@@ -143,12 +150,12 @@ impl MergePolicy {
     /// After an idle period, expects larger replies again, because the nodes may have grown.
     pub(crate) fn forget_old_replies(&mut self, now: Instant) {
         if self.replied_at.take_if(|at| now > *at + REPLY_LEN_TTL).is_some() {
-            self.reply_len = self.reply_len.max(INITIAL_REPLY_LEN);
+            self.expected_reply_len = self.expected_reply_len.max(INITIAL_REPLY_LEN);
         }
     }
 
     /// Notes the reply to merged reads that were sent at `sent`. Call this before
-    /// [`replied`](Self::replied).
+    /// [`on_read_reply`](Self::on_read_reply).
     pub(crate) fn on_merged_reply(&mut self, sent: Instant, now: Instant) {
         let is_slow = now > self.replied_at.map_or(sent, |last| last.max(sent)) + SLOW_LATENCY;
         if is_slow {
@@ -158,11 +165,11 @@ impl MergePolicy {
         }
     }
 
-    /// Notes the size of the reply to one read. `sent` is the read's send time, unless the read was
-    /// merged.
+    /// Notes the size of the reply to one read. `sent` is the read's send time, or `None` if the
+    /// read was merged.
     #[inline]
-    pub(crate) fn replied(&mut self, len: usize, sent: Option<Instant>, now: Instant) {
-        self.reply_len = len.max(self.reply_len - self.reply_len / 8);
+    pub(crate) fn on_read_reply(&mut self, len: usize, sent: Option<Instant>, now: Instant) {
+        self.expected_reply_len = len.max(self.expected_reply_len - self.expected_reply_len / 8);
         self.replied_at = Some(now);
         if self.window <= 1 {
             return;
@@ -178,17 +185,17 @@ impl MergePolicy {
     }
 }
 
-/// How many frames may be in flight to a [near](NEAR_LATENCY) server before reads wait for others to join
-/// them. The value makes no difference with many threads. With 8, a client with few threads never
-/// delays a read.
+/// How many frames may be in flight to a [near](NEAR_LATENCY) server before reads wait for others
+/// to join them. The value makes no difference with many threads. With 8, a client with few threads
+/// never delays a read.
 const NEAR_WINDOW: usize = 8;
 
 /// A server that answers within this time is near.
 const NEAR_LATENCY: Duration = Duration::from_millis(2);
 
-/// A server that answers within this time is probably on the same machine. With one frame in flight
-/// instead of 8, 8 threads get a quarter more reads per second there, and no number of threads gets
-/// fewer.
+/// A server that answers within this time is probably on the same machine. With such a server, a
+/// window of one frame instead of 8 gives 8 threads a quarter more reads per second. It is not
+/// slower for any number of threads.
 const SAME_HOST_LATENCY: Duration = Duration::from_micros(250);
 
 /// The maximum number of reads in one frame, including duplicates, which have no record. It is high
@@ -197,11 +204,11 @@ const SAME_HOST_LATENCY: Duration = Duration::from_micros(250);
 const MAX_READS: usize = 512;
 
 /// The maximum number of records in one frame. A server doubles its buffer as the reply grows, and
-/// 32 records of equal size need one more doubling.
+/// 32 records of equal size need one more doubling than 31.
 pub(crate) const MAX_RECORDS: usize = 31;
 
 /// The maximum number of records in flight that read the same node as an earlier record.
-const MAX_COPIES: usize = 32;
+const MAX_REPEATED_RECORDS: usize = 32;
 
 /// A server that takes longer than this for the reply to merged reads counts as slow.
 const SLOW_LATENCY: Duration = Duration::from_millis(5);
@@ -218,7 +225,8 @@ const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The size in bytes of the largest frame, unless the servers accept less.
 const MAX_FRAME_LEN: usize = 16 * 1024;
 
-/// By how many bytes a frame of merged reads may be larger than their own frames together.
+/// A frame of merged reads is at most this many bytes larger than the same reads in separate
+/// frames.
 pub(crate) const MERGE_OVERHEAD: usize = 32;
 
 /// The size in bytes that the reply to merged reads should not exceed.
@@ -228,7 +236,7 @@ const MAX_REPLY_LEN: usize = 256 * 1024;
 /// are merged.
 const INITIAL_REPLY_LEN: usize = MAX_REPLY_LEN / 7;
 
-/// How long the size of a reply predicts the size of the next replies. A server accepts only a few
+/// How long the size of a reply is used to estimate the next replies. A server accepts only a few
 /// megabytes of writes in this time.
 const REPLY_LEN_TTL: Duration = Duration::from_millis(10);
 
@@ -241,12 +249,12 @@ mod tests {
         let mut policy = MergePolicy::new();
         let now = Instant::now();
         assert_eq!(policy.max_reads(), 7);
-        policy.replied(100_000, None, now);
+        policy.on_read_reply(100_000, None, now);
         assert_eq!(policy.max_reads(), 2);
-        policy.replied(2_000_000, None, now);
+        policy.on_read_reply(2_000_000, None, now);
         assert_eq!(policy.max_reads(), 1);
         let small = (0..).take_while(|_| {
-            policy.replied(100, None, now);
+            policy.on_read_reply(100, None, now);
             policy.max_reads() < MAX_READS
         });
         assert!((20..200).contains(&small.count()));
@@ -269,13 +277,13 @@ mod tests {
     fn reads_wait_only_for_a_server_that_is_near() {
         let mut policy = MergePolicy::new();
         let sent = Instant::now();
-        policy.replied(100, Some(sent), sent + NEAR_LATENCY);
+        policy.on_read_reply(100, Some(sent), sent + NEAR_LATENCY);
         assert!(!policy.should_hold(NEAR_WINDOW + 1));
-        policy.replied(100, Some(sent), sent + NEAR_LATENCY / 2);
-        policy.replied(100, Some(sent), sent + NEAR_LATENCY * 2);
+        policy.on_read_reply(100, Some(sent), sent + NEAR_LATENCY / 2);
+        policy.on_read_reply(100, Some(sent), sent + NEAR_LATENCY * 2);
         assert!(policy.should_hold(NEAR_WINDOW + 1) && !policy.should_hold(NEAR_WINDOW));
-        policy.replied(100, Some(sent), sent + SAME_HOST_LATENCY / 2);
-        policy.replied(100, Some(sent), sent + NEAR_LATENCY / 2);
+        policy.on_read_reply(100, Some(sent), sent + SAME_HOST_LATENCY / 2);
+        policy.on_read_reply(100, Some(sent), sent + NEAR_LATENCY / 2);
         assert!(policy.should_hold(2) && !policy.should_hold(1));
     }
 }

@@ -11,13 +11,13 @@ use crate::session::search::step::SearchStep;
 #[derive(Debug)]
 pub(super) struct HostFailures {
     /// The last failure of each host since the last connection.
-    last: Vec<(Host, ConnectError)>,
+    last_failures: Vec<(Host, ConnectError)>,
     /// Why the latest lookup of a name has returned no address.
-    lookups: HashMap<Host, String>,
+    lookup_errors: HashMap<Host, String>,
     /// The hosts that have yet to fail before [`SearchStep::EachFailed`] is due.
-    untried: Vec<Host>,
+    untried_hosts: Vec<Host>,
     /// The addresses at which an attempt has timed out since the last [`reset`](Self::reset).
-    silent: HashSet<SocketAddr>,
+    timed_out_addresses: HashSet<SocketAddr>,
     /// The number of rounds in a row in which every failure was permanent.
     unrecoverable_rounds: u32,
     /// The kinds of failures in this round.
@@ -27,93 +27,94 @@ pub(super) struct HostFailures {
 /// A summary of the failures in one round.
 #[derive(Debug, Default)]
 struct RoundFailures {
-    has_any: bool,
+    has_failure: bool,
     /// Whether any failure may be temporary.
     has_temporary: bool,
-    /// Whether any failure is not a refusal of the client's identity.
+    /// Whether any failure had another cause than a refused login.
     has_non_refusal: bool,
     /// The hosts with a permanent failure.
-    permanent: HashSet<Host>,
+    permanently_failed_hosts: HashSet<Host>,
 }
 
 impl HostFailures {
     pub(super) fn new(hosts: &[Host]) -> Self {
-        let last = Vec::new();
-        let untried = hosts.to_vec();
+        let last_failures = Vec::new();
+        let untried_hosts = hosts.to_vec();
         Self {
-            last,
-            lookups: HashMap::new(),
-            untried,
-            silent: HashSet::new(),
+            last_failures,
+            lookup_errors: HashMap::new(),
+            untried_hosts,
+            timed_out_addresses: HashSet::new(),
             unrecoverable_rounds: 0,
             round: RoundFailures::default(),
         }
     }
 
-    /// Records a failure. `is_last` is whether the host has no other address to try in this round.
+    /// Records a failure. `is_last` is true if the host has no other address to try in this round.
     pub(super) fn note(&mut self, host: &Host, why: ConnectError, is_last: bool) {
         if is_last {
-            self.untried.retain(|untried| untried != host);
+            self.untried_hosts.retain(|untried| untried != host);
         }
-        let RoundFailures { has_any, has_temporary, has_non_refusal, permanent } = &mut self.round;
-        *has_any = true;
+        let RoundFailures { has_failure, has_temporary, has_non_refusal, permanently_failed_hosts } =
+            &mut self.round;
+        *has_failure = true;
         *has_temporary |= why.failure.is_transient();
         *has_non_refusal |= !why.failure.is_auth_refusal();
         if !why.failure.is_transient() {
-            permanent.insert(host.clone());
-        } else if permanent.contains(host) {
+            permanently_failed_hosts.insert(host.clone());
+        } else if permanently_failed_hosts.contains(host) {
             // A refused connection at another address of the name must not hide a wrong password.
             return;
         }
-        match self.last.iter_mut().find(|(known, _)| known == host) {
+        match self.last_failures.iter_mut().find(|(known, _)| known == host) {
             Some((_, last)) => *last = why,
-            None => self.last.push((host.clone(), why)),
+            None => self.last_failures.push((host.clone(), why)),
         }
     }
 
-    /// Records why a lookup has failed, or that it has succeeded.
+    /// Records the result of a lookup. `failure` is `None` if the lookup has succeeded.
     pub(super) fn note_lookup(&mut self, host: &Host, failure: Option<String>) {
         match failure {
-            Some(why) => self.lookups.insert(host.clone(), why),
-            None => self.lookups.remove(host),
+            Some(why) => self.lookup_errors.insert(host.clone(), why),
+            None => self.lookup_errors.remove(host),
         };
     }
 
     /// Records that a lookup is slow. The error of an earlier lookup is kept, because it is more
     /// informative.
     pub(super) fn note_silent_lookup(&mut self, host: &Host) {
-        self.lookups.entry(host.clone()).or_insert_with(|| STILL_RESOLVING.into());
+        self.lookup_errors.entry(host.clone()).or_insert_with(|| STILL_RESOLVING.into());
     }
 
-    pub(super) fn note_silent(&mut self, address: SocketAddr) {
-        self.silent.insert(address);
+    pub(super) fn note_timeout(&mut self, address: SocketAddr) {
+        self.timed_out_addresses.insert(address);
     }
 
-    pub(super) fn was_silent(&self, address: SocketAddr) -> bool {
-        self.silent.contains(&address)
+    pub(super) fn has_timed_out(&self, address: SocketAddr) -> bool {
+        self.timed_out_addresses.contains(&address)
     }
 
     /// Whether each host has failed since the last [`reset`](Self::reset).
     pub(super) fn have_all_failed(&self) -> bool {
-        self.untried.is_empty()
+        self.untried_hosts.is_empty()
     }
 
     /// Counts all hosts as untried again.
     pub(super) fn reset(&mut self, hosts: &[Host]) {
-        self.untried = hosts.to_vec();
-        self.silent.clear();
+        self.untried_hosts = hosts.to_vec();
+        self.timed_out_addresses.clear();
     }
 
     /// Records that a server has accepted the client.
     pub(super) fn connected(&mut self) {
-        self.last.clear();
-        self.lookups.clear();
+        self.last_failures.clear();
+        self.lookup_errors.clear();
         self.unrecoverable_rounds = 0;
     }
 
     pub(super) fn replace(&mut self, hosts: &[Host]) {
-        self.last.retain(|(host, _)| hosts.contains(host));
-        self.lookups.retain(|host, _| hosts.contains(host));
+        self.last_failures.retain(|(host, _)| hosts.contains(host));
+        self.lookup_errors.retain(|host, _| hosts.contains(host));
         self.unrecoverable_rounds = 0;
         self.begin_round();
         self.reset(hosts);
@@ -123,14 +124,15 @@ impl HostFailures {
         self.round = RoundFailures::default();
     }
 
-    /// Returns [`SearchStep::Unrecoverable`] if waiting cannot help after this round. An attempt that is
-    /// still running may succeed.
+    /// Ends a round. If all failures were permanent, returns [`SearchStep::Unrecoverable`].
+    /// `is_running` prevents that, because an attempt or a lookup that is still running may
+    /// succeed.
     ///
     /// A name may stand for many servers although it has one address at a time. So names are tried
     /// in several rounds: one server that refuses the client says nothing about the other servers.
     pub(super) fn unrecoverable(&mut self, hosts: &[Host], is_running: bool) -> Option<SearchStep> {
-        let RoundFailures { has_any, has_temporary, has_non_refusal, .. } = self.round;
-        let is_unrecoverable = has_any && !has_temporary && !is_running;
+        let RoundFailures { has_failure, has_temporary, has_non_refusal, .. } = self.round;
+        let is_unrecoverable = has_failure && !has_temporary && !is_running;
         self.unrecoverable_rounds =
             if is_unrecoverable { self.unrecoverable_rounds + 1 } else { 0 };
         let is_name = |host: &Host| host.name.parse::<IpAddr>().is_err();
@@ -147,14 +149,14 @@ impl HostFailures {
         &self,
         running: impl Iterator<Item = (&'a Host, &'a str)>,
     ) -> Vec<FailedHost> {
-        let mut tried = self.last.clone();
+        let mut tried = self.last_failures.clone();
         for (host, why) in running {
             if !tried.iter().any(|(known, _)| known == host) {
                 tried.push((host.clone(), why.into()));
             }
         }
         let failed = |(host, ConnectError { failure, why }): (Host, _)| {
-            let why = match self.lookups.get(&host) {
+            let why = match self.lookup_errors.get(&host) {
                 Some(lookup) if *lookup != why => format!("{lookup}; at its last address: {why}"),
                 _ => why,
             };
@@ -220,9 +222,9 @@ mod tests {
         let hosts = hosts("zk");
         let address = SocketAddr::new([10, 0, 0, 1].into(), 2181);
         let mut failures = HostFailures::new(&hosts);
-        failures.note_silent(address);
+        failures.note_timeout(address);
         failures.reset(&hosts);
-        assert!(!failures.was_silent(address));
+        assert!(!failures.has_timed_out(address));
     }
 
     #[test]

@@ -11,14 +11,15 @@ impl Search {
     ///
     /// A server that has just started may need longer, because all its clients connect at once. If
     /// they gave up and retried, the server would spend its time on sessions that no client waits
-    /// for. So the timeout doubles with each round in which it was too short, up to two thirds of
-    /// the session timeout.
+    /// for. So the handshake timeout doubles after each round in which a server missed it, up to
+    /// two thirds of the session timeout.
     ///
     /// In the first round, the timeout is at most the server's share of `left`, the time that the
     /// session has left. So servers that accept connections and never reply do not expire the
-    /// session while other servers are healthy. A single address gets half of that time, because it
-    /// may be a load balancer that leads the next connection to another server. Without a session,
-    /// `left` is `None`, and the whole session timeout is shared out.
+    /// session while other servers are healthy. If the client has only one address, that address
+    /// gets half of `left`, because it may be a load balancer that leads the next connection to
+    /// another server. Without a session, `left` is `None`, and the whole session timeout is shared
+    /// out.
     pub(crate) fn handshake_timeout(
         &mut self,
         left: Option<Duration>,
@@ -37,8 +38,8 @@ impl Search {
             let longer = Backoff::new(usual, timeout * 2 / 3).nth(self.slow_rounds);
             return longer.clamp(usual, MAX_HANDSHAKE_TIMEOUT);
         }
-        let DialRound { addresses, turns_left, overtaken, .. } = &self.round;
-        let others = addresses.len() + turns_left + overtaken.len();
+        let DialRound { addresses, turns_left, overtaken_addresses, .. } = &self.round;
+        let others = addresses.len() + turns_left + overtaken_addresses.len();
         let again = usize::from(others == 0 && self.count_addresses() == 1);
         let to_try = u32::try_from(others + 1 + again).unwrap_or(u32::MAX);
         let left = left.filter(|left| !left.is_zero()).unwrap_or(timeout);

@@ -38,11 +38,11 @@ impl Search {
                 let mut to_dial = addresses.clone();
                 let before = self.remember(host, addresses);
                 if was_silent {
-                    // These addresses have been tried in the meantime.
+                    // The previous addresses were already tried while the lookup was slow.
                     to_dial.retain(|address| !before.contains(address));
                 }
                 self.rng.shuffle(&mut to_dial);
-                return self.queue(host, to_dial, now);
+                return self.queue_addresses(host, to_dial, now);
             }
             Ok(_) => "the host name has no address".to_owned(),
             Err(why) => why,

@@ -1,13 +1,13 @@
 //! What a remembered address may be used for.
 //!
-//! An address is *confirmed* if the connect string contains it, or if the latest lookup of its name
-//! in this search has returned it. Any other address is only *remembered*, including the address of
-//! the lost connection. A remembered address may belong to another ensemble by now: Kubernetes
-//! removes the name of a pod that is down, and gives its address to the next pod.
+//! An address is *confirmed* if the connect string contains it, or if the latest lookup of its host
+//! name in this search has returned that address. Any other address is only *remembered*, including
+//! the address of the lost connection. A remembered address may belong to another ensemble by now:
+//! Kubernetes removes the name of a pod that is down, and gives its address to the next pod.
 //!
 //! So a remembered address serves only to save the current session. It is not dialed after the
-//! session's timeout or for a new session. Its server may accept the session, but a report of an
-//! expiry from that server is ignored.
+//! session's timeout or for a new session. The server there may accept the session. But if that
+//! server reports an expiry, the report is ignored.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -32,20 +32,23 @@ impl Search {
     }
 
     /// Whether a connection to the address may be opened or used now.
-    pub(super) fn may_use(&self, host: &Host, address: SocketAddr, now: Instant) -> bool {
+    pub(super) fn may_use_address(&self, host: &Host, address: SocketAddr, now: Instant) -> bool {
         self.is_confirmed(host, address) || self.may_save_session(now)
     }
 
     pub(super) fn is_confirmed(&self, host: &Host, address: SocketAddr) -> bool {
         host.name.parse::<IpAddr>().is_ok()
-            || self.confirmed.iter().any(|(name, other)| name == host && *other == address)
+            || self
+                .confirmed_addresses
+                .iter()
+                .any(|(name, other)| name == host && *other == address)
     }
 
     /// Records the addresses that a lookup has returned.
     pub(super) fn confirm(&mut self, host: &Host, addresses: &[SocketAddr]) {
         self.failures.note_lookup(host, None);
-        self.confirmed.retain(|(name, _)| name != host);
-        self.confirmed.extend(addresses.iter().map(|address| (host.clone(), *address)));
+        self.confirmed_addresses.retain(|(name, _)| name != host);
+        self.confirmed_addresses.extend(addresses.iter().map(|address| (host.clone(), *address)));
     }
 
     /// Stores the addresses of a name, and returns the previous addresses.
@@ -62,7 +65,7 @@ impl Search {
     /// Tries the remembered addresses of a name whose lookup has failed or is slow. Returns whether
     /// any address may be used.
     pub(super) fn use_remembered(&mut self, host: &Host, now: Instant) -> bool {
-        self.confirmed.retain(|(name, _)| name != host);
+        self.confirmed_addresses.retain(|(name, _)| name != host);
         if !self.may_save_session(now) {
             self.known_addresses.retain(|(name, _)| name != host);
         }
@@ -70,7 +73,7 @@ impl Search {
         else {
             return false;
         };
-        self.queue(host, addresses.clone(), now);
+        self.queue_addresses(host, addresses.clone(), now);
         true
     }
 

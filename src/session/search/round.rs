@@ -10,29 +10,31 @@ use crate::session::search::{
 };
 
 impl DialRound {
-    pub(super) fn new(hosts: usize, begins: Instant) -> Self {
+    pub(super) fn new(hosts: usize, begins_at: Instant) -> Self {
         Self {
-            begins,
+            begins_at,
             addresses: VecDeque::new(),
-            turns_begin: begins,
+            turns_begin_at: begins_at,
             turns_left: hosts,
-            overtaken: VecDeque::new(),
-            next_dial: begins,
+            overtaken_addresses: VecDeque::new(),
+            next_dial_at: begins_at,
             is_first: false,
-            is_slow: false,
+            had_slow_handshake: false,
         }
     }
 }
 
 impl Search {
     /// Returns the time at which the next address is tried or the next host has its turn.
-    pub(super) fn next_start(&self) -> Option<Instant> {
-        let DialRound { begins, addresses, turns_begin, turns_left, overtaken, .. } = &self.round;
-        let next = self.round.next_dial.max(*begins);
+    pub(super) fn next_start_time(&self) -> Option<Instant> {
+        let DialRound {
+            begins_at, addresses, turns_begin_at, turns_left, overtaken_addresses, ..
+        } = &self.round;
+        let next = self.round.next_dial_at.max(*begins_at);
         if !addresses.is_empty() {
             Some(next)
-        } else if *turns_left > 0 || !overtaken.is_empty() {
-            Some(next.max(*turns_begin))
+        } else if *turns_left > 0 || !overtaken_addresses.is_empty() {
+            Some(next.max(*turns_begin_at))
         } else {
             None
         }
@@ -45,7 +47,7 @@ impl Search {
             return self.dial(host, address, now);
         }
         if round.turns_left == 0 {
-            let (host, address) = round.overtaken.pop_front()?;
+            let (host, address) = round.overtaken_addresses.pop_front()?;
             return self.dial(host, address, now);
         }
         round.turns_left -= 1;
@@ -59,16 +61,16 @@ impl Search {
             return None;
         }
         self.lookups.push(Lookup { host: host.clone(), wait_until: Some(now + LOOKUP_WAIT) });
-        self.round.next_dial = now + self.head_start();
+        self.round.next_dial_at = now + self.head_start();
         Some(SearchStep::Resolve(host))
     }
 
-    /// Resolves a name that has no known address, while there is a connection. If the name server
-    /// and the connection fail together, no session is lost as long as another server can be
-    /// reached.
+    /// While there is a connection, resolves a name that has no known address. If the name server
+    /// and the connection later fail together, the client can still reach another server and keep
+    /// its session.
     pub(super) fn resolve_ahead(&mut self, now: Instant) -> Option<SearchStep> {
         // Choose at random, because some names may never resolve.
-        let host = self.rng.choice(self.unknown_names())?;
+        let host = self.rng.choice(self.unresolved_hosts())?;
         self.lookups.push(Lookup { host: host.clone(), wait_until: None });
         self.schedule_lookup(now);
         Some(SearchStep::Resolve(host))
@@ -77,11 +79,11 @@ impl Search {
     /// Decides when to [resolve](Self::resolve_ahead) the next name.
     pub(super) fn schedule_lookup(&mut self, now: Instant) {
         let is_needed =
-            matches!(self.stage, SearchStage::Connected(_)) && !self.unknown_names().is_empty();
+            matches!(self.stage, SearchStage::Connected(_)) && !self.unresolved_hosts().is_empty();
         self.resolve_at = if is_needed { Some(now + self.resolve_interval) } else { None };
     }
 
-    fn unknown_names(&self) -> Vec<Host> {
+    fn unresolved_hosts(&self) -> Vec<Host> {
         let is_unknown = |host: &&Host| {
             host.name.parse::<IpAddr>().is_err()
                 && !self.known_addresses.iter().any(|(known, _)| known == *host)
@@ -92,13 +94,14 @@ impl Search {
 
     /// Connects to the address, unless an attempt of an earlier round is still running there.
     ///
-    /// A single address may be a load balancer, which may lead to another server now. A running
-    /// attempt then prevents a new attempt only if the server has accepted it, or if it is being
-    /// prepared. Even so, a second attempt starts once the first has used a quarter of the
-    /// session's remaining time. The same applies to a preparation at any address: the preparations
-    /// for all hosts may be waiting for requests that the KDC has lost.
+    /// If the client has only one address, that may be a load balancer, which may lead to another
+    /// server now. So a silent attempt at that address does not prevent a new attempt. An attempt
+    /// that the server has accepted, or that is being prepared, does prevent one, until it has used
+    /// a quarter of the session's remaining time. With several addresses, that quarter also limits
+    /// the wait for a preparation: the preparations for all hosts may be waiting for requests that
+    /// the KDC has lost.
     fn dial(&mut self, host: Host, address: SocketAddr, now: Instant) -> Option<SearchStep> {
-        if !self.may_use(&host, address, now) {
+        if !self.may_use_address(&host, address, now) {
             return None;
         }
         let may_be_load_balancer = self.count_addresses() == 1;
@@ -119,8 +122,8 @@ impl Search {
         if running.next().is_some_and(|first| !is_late(first)) || running.next().is_some() {
             return None;
         }
-        let id = self.next_id;
-        self.next_id = self.next_id.wrapping_add(1).max(1);
+        let id = self.next_dial_id;
+        self.next_dial_id = self.next_dial_id.wrapping_add(1).max(1);
         let wait_until = Some(now + DIAL_WAIT);
         let deadline = now + DIAL_TIMEOUT;
         self.dials.push(DialAttempt {
@@ -133,7 +136,7 @@ impl Search {
             deadline,
             state: STILL_CONNECTING,
         });
-        self.round.next_dial = now + self.head_start();
+        self.round.next_dial_at = now + self.head_start();
         Some(SearchStep::Dial { id, host, address })
     }
 
@@ -166,7 +169,7 @@ impl Search {
     /// by now and counting down the session's timeout, and the rest of that timeout is too short
     /// for a second slow handshake.
     pub(super) fn record_slow_handshake(&mut self, address: SocketAddr) {
-        self.round.is_slow = true;
+        self.round.had_slow_handshake = true;
         self.slow_address.get_or_insert(address);
         self.forget_quick_failure(address);
         while let Some(server) = self.quick_failures.pop() {
@@ -187,7 +190,7 @@ impl Search {
 
     /// Records that an attempt has ended without an answer.
     pub(super) fn record_timeout(&mut self, dial: &DialAttempt) {
-        self.failures.note_silent(dial.address);
+        self.failures.note_timeout(dial.address);
         let why = if dial.state == STILL_CONNECTING {
             "the connection attempt timed out"
         } else {
@@ -201,35 +204,41 @@ impl Search {
         self.use_remembered(host, now);
     }
 
-    pub(super) fn queue(&mut self, host: &Host, mut addresses: Vec<SocketAddr>, now: Instant) {
+    pub(super) fn queue_addresses(
+        &mut self,
+        host: &Host,
+        mut addresses: Vec<SocketAddr>,
+        now: Instant,
+    ) {
         addresses.sort_by_key(|address| Some(*address) == self.slow_address);
         if !addresses.is_empty() {
             self.round.addresses.extend(addresses.into_iter().map(|a| (host.clone(), a)));
-            self.round.next_dial = now;
+            self.round.next_dial_at = now;
         }
     }
 
     /// Whether another address of the host is being tried in this round, or will be. Addresses that
-    /// have timed out before do not count, because an attempt at such an address may always be
-    /// running.
+    /// have timed out before do not count, because such an address may have a running attempt at
+    /// all times.
     pub(super) fn has_pending_address(&self, host: &Host) -> bool {
-        let DialRound { addresses, overtaken, turns_left, is_first, .. } = &self.round;
+        let DialRound { addresses, overtaken_addresses, turns_left, is_first, .. } = &self.round;
         let mut turns = self.hosts.clone();
-        // In the first round, the address of the lost connection comes before its host's turn.
+        // In the first round, the address of the lost connection is tried first, so its host may
+        // still have a turn to come.
         let left = if *is_first { *turns_left } else { 0 };
-        let counts = |other: &Host, address| other == host && !self.failures.was_silent(address);
-        addresses.iter().chain(overtaken).any(|(other, address)| counts(other, *address))
+        let counts = |other: &Host, address| other == host && !self.failures.has_timed_out(address);
+        addresses.iter().chain(overtaken_addresses).any(|(other, address)| counts(other, *address))
             || self.count_addresses() > 1
                 && self.dials.iter().any(|dial| counts(&dial.host, dial.address))
             || (0..left).any(|_| turns.next() == *host)
     }
 
-    /// Whether the round has nothing to start and nothing to wait for. It does not wait for slow
-    /// lookups, which can take half a minute, because the other hosts must have their turns.
+    /// Whether the round has nothing to start and nothing to wait for. A round does not wait for
+    /// slow lookups, which can take half a minute, because the other hosts must have their turns.
     pub(super) fn is_round_over(&self) -> bool {
         let waits = self.dials.iter().any(|dial| dial.wait_until.is_some())
             || self.lookups.iter().any(|lookup| lookup.wait_until.is_some());
-        if self.next_start().is_some() || waits {
+        if self.next_start_time().is_some() || waits {
             return false;
         }
         // Without any address, a new round would consist only of its backoff, and the first
@@ -241,10 +250,10 @@ impl Search {
         !self.hosts.hosts().iter().all(has_no_address)
     }
 
-    /// Starts a round. The backoff counts from `since`. It only limits the rate of rounds, so the
-    /// duration of the last connection counts as part of the backoff.
+    /// Starts a round. The backoff counts from `since`. The backoff only limits the rate of rounds,
+    /// so the duration of the last connection counts as part of the backoff.
     pub(super) fn begin_round(&mut self, since: Instant, now: Instant) {
-        self.slow_rounds = if self.round.is_slow { self.slow_rounds + 1 } else { 0 };
+        self.slow_rounds = if self.round.had_slow_handshake { self.slow_rounds + 1 } else { 0 };
         let delay = self.backoff.next(self.hosts.len(), &mut self.rng);
         self.round = DialRound::new(self.hosts.len(), now.max(since + delay));
         self.failures.begin_round();
@@ -253,7 +262,7 @@ impl Search {
     /// Whether the search is only waiting for the end of its backoff.
     pub(crate) fn is_backing_off(&self, now: Instant) -> bool {
         matches!(self.stage, SearchStage::Dialing)
-            && now < self.round.begins
+            && now < self.round.begins_at
             && self.dials.is_empty()
             && self.lookups.iter().all(|lookup| lookup.wait_until.is_none())
     }
@@ -268,14 +277,16 @@ impl Search {
         }
         self.rate_limit_until = until;
         let round = &mut self.round;
-        round.turns_begin = now + round.turns_begin.saturating_duration_since(round.begins);
-        round.begins = now;
-        round.next_dial = now;
+        round.turns_begin_at =
+            now + round.turns_begin_at.saturating_duration_since(round.begins_at);
+        round.begins_at = now;
+        round.next_dial_at = now;
         true
     }
 
-    /// Returns the head start of each address. All addresses but one may be unreachable, and the
-    /// last address must have its turn within a second.
+    /// Returns the head start: how long an attempt runs alone before the next attempt starts. All
+    /// addresses but one may be unreachable, and the last address must have its turn within a
+    /// second.
     fn head_start(&self) -> Duration {
         (Duration::from_secs(1) / u32::try_from(self.count_addresses()).unwrap_or(u32::MAX).max(1))
             .clamp(Duration::from_millis(20), Duration::from_millis(250))
@@ -292,7 +303,8 @@ impl Search {
 /// How many rounds in a row may begin early.
 const MAX_EARLY_ROUNDS: u32 = 10;
 
-/// After such a burst, one more round may begin early after this time for each host.
+/// After [`MAX_EARLY_ROUNDS`] early rounds, the next early round must wait for this time multiplied
+/// by the number of hosts.
 const EARLY_ROUND_INTERVAL_PER_HOST: Duration = Duration::from_millis(100);
 
 /// How long a round waits for a connection attempt.

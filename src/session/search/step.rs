@@ -13,13 +13,15 @@ pub(crate) enum SearchStep {
     Resolve(Host),
     /// Connect to the address, and report the result to `Search::on_dial_failed` or
     /// `Search::connected`. Everything that precedes the ZooKeeper handshake belongs to this
-    /// step: certificates and tickets are fetched before it, and the TLS handshake follows it.
+    /// step: fetching certificates and tickets, the TCP connection, and the TLS handshake.
     Dial { id: usize, host: Host, address: SocketAddr },
-    /// Ask the other servers, and report the result to `Search::on_probe_result`.
+    /// Probe the other servers, and report the result to `Search::on_probe_result`.
     Probe(ProbeKind),
-    /// Ask these hosts why they close connections, and report the result to `Search::on_probe_result`.
+    /// Ask these hosts why they close connections, and report the result to
+    /// `Search::on_probe_result`.
     Diagnose(Vec<Host>),
-    /// Log that there has been no connection for this long. `Search::failed_hosts` returns the reasons.
+    /// Log that there has been no connection for this long. `Search::failed_hosts` returns the
+    /// reasons.
     Report(Duration),
     /// Each host of the round has failed for a permanent reason. The next round follows
     /// nevertheless.
@@ -27,6 +29,6 @@ pub(crate) enum SearchStep {
         /// Whether each host refused the client's identity.
         refused: bool,
     },
-    /// Each host has failed since the last connection, or since the last step of this kind.
+    /// Each host has failed since the last connection, or since the last `EachFailed`.
     EachFailed,
 }

@@ -30,20 +30,21 @@ impl Search {
         }
         match (kind, result) {
             (ProbeKind::Preferred, ProbeResult::ReadWrite(host, address)) => {
-                self.preferred = Some((host.clone(), address));
-                self.is_fallback = true;
+                self.preferred_server = Some((host.clone(), address));
+                self.keeps_current_as_fallback = true;
                 Some(ProbeAction::ReturnTo(host))
             }
             (ProbeKind::Foreign, ProbeResult::NotOneEnsemble(proof)) => {
                 Some(ProbeAction::Warn(proof))
             }
             (ProbeKind::Writable, ProbeResult::ReadWrite(host, address)) => {
-                self.preferred = Some((host.clone(), address));
+                self.preferred_server = Some((host.clone(), address));
                 Some(ProbeAction::MoveTo(host))
             }
             (ProbeKind::Behind, ProbeResult::AllBehind) => Some(ProbeAction::GiveUpSession),
-            // A leader that is cut off does not notice that at once. But a leader that keeps its
-            // quorum for a session timeout has expired the session, if it ever knew the session.
+            // A leader that has lost its quorum does not notice the loss at once. But a leader that
+            // keeps its quorum for a session timeout has expired the session, if it ever knew the
+            // session.
             (ProbeKind::Behind, ProbeResult::LeaderBehind) => {
                 self.leader_behind_since = Some(behind_since);
                 if now >= behind_since + self.session_timeout {

@@ -6,14 +6,15 @@
 //! * A one-shot read on a path with a persistent watch requests no watch, because the persistent
 //!   watch delivers its event.
 //! * A persistent watch on a path with a recursive watch is requested together with the recursive
-//!   watch, in one request. Between two requests, the server would not report changes below the
-//!   path. The recursive mode then remains until the last watcher of the path is removed.
+//!   watch, in one request. With two requests, the server would miss the changes below the path
+//!   that happen between them. The recursive mode then remains until the last watcher of the path
+//!   is removed.
 //! * One-shot watches are not removed on the server while there is a persistent one, because the
 //!   request would remove both.
 //!
 //! The server processes requests in order. So when the client sends a request, it knows the mode
-//! that the server will have when the request arrives ([`PathEntry::requested`]). And the last reply
-//! before an event shows the mode that the server had when it sent the event
+//! that the server will have when the request arrives ([`PathEntry::requested`]). And the last
+//! reply before an event shows the mode that the server had when it sent the event
 //! ([`PathEntry::confirmed`]).
 
 use super::id::WatchId;
@@ -37,27 +38,27 @@ impl<W> Keyed for Watcher<W> {
 #[derive(Debug)]
 pub(super) struct PathEntry<W> {
     pub(super) watchers: SmallList<Watcher<W>>,
-    /// The requests in flight that set a watch on this path, and how many of them add a persistent
-    /// watch for a caller.
-    pub(super) arming: u32,
-    arming_persistent: u32,
+    /// The number of requests in flight that set a watch on this path.
+    pub(super) adds_in_flight: u32,
+    /// How many of those requests add a persistent watch for a caller.
+    persistent_adds_in_flight: u32,
     /// The mode that the server will have once it has processed all requests sent so far.
-    pub(super) requested: Modes,
+    pub(super) requested: PersistentModes,
     /// The mode that the server had at its last reply.
-    pub(super) confirmed: Modes,
+    pub(super) confirmed: PersistentModes,
     /// Whether a one-shot read requested no watch, because it relies on a persistent watch that is
     /// not confirmed yet.
     relies_on_unconfirmed: bool,
     /// Whether a request in flight asks for a persistent watch [together
     /// with](SendAs::WithRecursive) the recursive watch.
-    is_paired: bool,
+    has_paired_request: bool,
     /// Whether the server has more watches than `watchers` need.
-    pub(super) stale: bool,
+    pub(super) has_unneeded_watches: bool,
 }
 
 /// The persistent watches that the server has on a path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Modes {
+pub(super) struct PersistentModes {
     pub(super) persistent: bool,
     pub(super) recursive: bool,
 }
@@ -68,11 +69,12 @@ pub(super) enum SendAs {
     Unchanged,
     /// Without requesting the watch.
     WithoutWatch,
-    /// Together with the recursive watch, which it would replace on servers before 3.9.
+    /// Together with the recursive watch. On servers before 3.9, a persistent watch alone would
+    /// replace the recursive watch.
     WithRecursive,
 }
 
-impl Modes {
+impl PersistentModes {
     pub(super) const NONE: Self = Self { persistent: false, recursive: false };
 
     pub(super) fn any(self) -> bool {
@@ -84,8 +86,8 @@ impl Modes {
         self.recursive |= kind == WatchKind::Recursive;
     }
 
-    /// Whether the event of a one-shot watch of `kind` is delivered anyway. A recursive watch does
-    /// not report changes of the children's names.
+    /// Whether these persistent watches already deliver the event that a one-shot watch of `kind`
+    /// waits for. A recursive watch does not report changes of the children's names.
     pub(super) fn covers(self, kind: WatchKind) -> bool {
         self.persistent || self.recursive && kind != WatchKind::Child
     }
@@ -97,73 +99,74 @@ impl<W> PathEntry<W> {
     }
 
     pub(super) fn is_unused(&self) -> bool {
-        matches!(self.watchers, SmallList::None) && self.arming == 0
+        matches!(self.watchers, SmallList::None) && self.adds_in_flight == 0
     }
 
     /// Notes that a request for a watch of `kind` is about to be sent.
-    pub(super) fn arming(&mut self, kind: WatchKind) -> SendAs {
-        self.arming += 1;
+    pub(super) fn begin_add(&mut self, kind: WatchKind) -> SendAs {
+        self.adds_in_flight += 1;
         if kind.is_one_shot() {
             let covered = self.requested.covers(kind);
             self.relies_on_unconfirmed |= covered && !self.confirmed.any();
             return if covered { SendAs::WithoutWatch } else { SendAs::Unchanged };
         }
-        self.arming_persistent += 1;
+        self.persistent_adds_in_flight += 1;
         self.requested.add(kind);
         if kind == WatchKind::Recursive || !self.requested.recursive {
             return SendAs::Unchanged;
         }
-        self.is_paired = true;
+        self.has_paired_request = true;
         SendAs::WithRecursive
     }
 
     /// Notes that the server has set the watch.
-    pub(super) fn armed(&mut self, kind: WatchKind) {
-        self.finish_arming(kind);
+    pub(super) fn on_added(&mut self, kind: WatchKind) {
+        self.finish_add(kind);
         self.confirmed.add(kind);
         self.relies_on_unconfirmed &= !self.confirmed.any();
     }
 
-    /// Notes that the server has set no watch. Returns whether later requests relied on that watch,
-    /// so that only a new connection repairs the server's watches.
-    pub(super) fn refused(&mut self, kind: WatchKind) -> bool {
+    /// Notes that the server has set no watch. Returns true if later requests relied on that watch.
+    /// Only a new connection then repairs the server's watches.
+    pub(super) fn on_add_refused(&mut self, kind: WatchKind) -> bool {
         // A later request for a persistent watch may include this recursive watch, and would set it
         // although it was refused.
         let was_paired =
-            self.is_paired && kind == WatchKind::Recursive && !self.confirmed.recursive;
-        self.finish_arming(kind);
+            self.has_paired_request && kind == WatchKind::Recursive && !self.confirmed.recursive;
+        self.finish_add(kind);
         if kind.is_one_shot() {
             return false;
         }
-        // A later request may still set a watch, but the events until then were missed.
+        // A one-shot read relied on the refused watch. Even if a later request sets a watch, the
+        // events until then are missed.
         if std::mem::take(&mut self.relies_on_unconfirmed) && !self.is_unused() {
             return true;
         }
-        if self.arming_persistent == 0 {
+        if self.persistent_adds_in_flight == 0 {
             self.requested = self.confirmed;
             return false;
         }
         was_paired
     }
 
-    fn finish_arming(&mut self, kind: WatchKind) {
-        self.arming = self.arming.saturating_sub(1);
+    fn finish_add(&mut self, kind: WatchKind) {
+        self.adds_in_flight = self.adds_in_flight.saturating_sub(1);
         if !kind.is_one_shot() {
-            self.arming_persistent = self.arming_persistent.saturating_sub(1);
-            self.is_paired &= self.arming_persistent > 0;
+            self.persistent_adds_in_flight = self.persistent_adds_in_flight.saturating_sub(1);
+            self.has_paired_request &= self.persistent_adds_in_flight > 0;
         }
     }
 
-    /// Notes that a removal of all watches of a `WatcherType` is about to be sent. Returns whether
-    /// to send checkWatches instead, because the removal would affect other watches.
-    pub(super) fn removing(&mut self, watcher_type: WatcherType) -> bool {
+    /// Notes that a removeWatches for `watcher_type` is about to be sent. Returns true if
+    /// checkWatches must be sent instead, because the removal would affect other watches.
+    pub(super) fn begin_remove(&mut self, watcher_type: WatcherType) -> bool {
         if watcher_type == WatcherType::Any {
-            self.requested = Modes::NONE;
-            self.stale = false;
+            self.requested = PersistentModes::NONE;
+            self.has_unneeded_watches = false;
             return false;
         }
         let only_checks = self.requested.any();
-        self.stale |= only_checks;
+        self.has_unneeded_watches |= only_checks;
         only_checks
     }
 
@@ -175,14 +178,14 @@ impl<W> PathEntry<W> {
 
     /// Resets the entry for a new connection, on which the server has exactly the watches that are
     /// needed.
-    pub(super) fn renew(&mut self) {
-        let mut needed = Modes::NONE;
+    pub(super) fn reset_for_new_connection(&mut self) {
+        let mut needed = PersistentModes::NONE;
         self.watchers.iter().for_each(|w| needed.add(w.kind));
         self.requested = needed;
         self.confirmed = needed;
         self.relies_on_unconfirmed = false;
-        self.is_paired = false;
-        self.stale = false;
+        self.has_paired_request = false;
+        self.has_unneeded_watches = false;
     }
 }
 
@@ -190,13 +193,13 @@ impl<W> Default for PathEntry<W> {
     fn default() -> Self {
         Self {
             watchers: SmallList::None,
-            arming: 0,
-            arming_persistent: 0,
-            requested: Modes::NONE,
-            confirmed: Modes::NONE,
+            adds_in_flight: 0,
+            persistent_adds_in_flight: 0,
+            requested: PersistentModes::NONE,
+            confirmed: PersistentModes::NONE,
             relies_on_unconfirmed: false,
-            is_paired: false,
-            stale: false,
+            has_paired_request: false,
+            has_unneeded_watches: false,
         }
     }
 }
@@ -210,14 +213,14 @@ mod tests {
     fn refused_recursive_watch_matters_only_while_a_request_paired_with_it_is_in_flight() {
         let mut entry = PathEntry::<()>::default();
         for kind in [Persistent, Recursive, Persistent] {
-            entry.arming(kind);
+            entry.begin_add(kind);
         }
-        entry.armed(Persistent);
-        assert!(entry.refused(Recursive), "the last request would set it");
-        assert!(!entry.refused(Persistent));
+        entry.on_added(Persistent);
+        assert!(entry.on_add_refused(Recursive), "the last request would set it");
+        assert!(!entry.on_add_refused(Persistent));
 
-        entry.arming(Recursive);
-        entry.arming(Recursive);
-        assert!(!entry.refused(Recursive));
+        entry.begin_add(Recursive);
+        entry.begin_add(Recursive);
+        assert!(!entry.on_add_refused(Recursive));
     }
 }

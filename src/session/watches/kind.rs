@@ -23,8 +23,8 @@ impl WatchKind {
         matches!(self, Self::Data | Self::Exist | Self::Child)
     }
 
-    /// Returns the index of the list in SetWatches2.
-    pub(super) fn list(self) -> usize {
+    /// Returns the index of this kind's list of paths in a SetWatches2 request.
+    pub(super) fn list_index(self) -> usize {
         match self {
             Self::Data => 0,
             Self::Exist => 1,
@@ -58,7 +58,8 @@ impl WatchKind {
         }
     }
 
-    /// Whether the server stores both kinds in one table. It does so for data and exist watches.
+    /// Whether the server stores `self` and `other` in one table, as it does for data and exist
+    /// watches.
     pub(super) fn shares_table(self, other: Self) -> bool {
         matches!(self, Self::Data | Self::Exist) && matches!(other, Self::Data | Self::Exist)
     }

@@ -1,7 +1,7 @@
 //! A list that nearly always has one element, which is then stored inline, without an allocation.
 //!
-//! If there are more elements, there may be very many, such as watches of many threads on one node.
-//! So the elements are sorted and looked up by a key.
+//! A longer list may be very long, for example if many threads watch one node. So the elements are
+//! sorted and looked up by a key.
 
 use std::collections::BTreeMap;
 

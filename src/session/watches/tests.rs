@@ -23,18 +23,18 @@ const EVENTS: [EventKind; 6] = [
 /// Sets watch `id`, including the reply.
 fn arm(table: &mut Watches<()>, path: &str, kind: WatchKind, id: u64) {
     let path = Arc::from(path);
-    table.arming(&path, kind);
-    table.armed(&path, kind, WatchId(id), ());
+    table.begin_add(&path, kind);
+    table.on_added(&path, kind, WatchId(id), ());
 }
 
-fn fire(table: &mut Watches<()>, event: EventKind, path: &str) -> (Vec<u64>, Disarm) {
+fn fire(table: &mut Watches<()>, event: EventKind, path: &str) -> (Vec<u64>, ServerRepair) {
     let mut heard = Vec::new();
-    let disarm = table.fire(event, path, |id, (), name, _| {
+    let repair = table.fire(event, path, |id, (), name, _| {
         assert_eq!(&**name, path);
         heard.push(id.0);
     });
     heard.sort_unstable();
-    (heard, disarm)
+    (heard, repair)
 }
 
 /// Whether a request that sets `kind` on `path` now would omit the watch.
@@ -60,7 +60,7 @@ fn take(table: &mut Watches<()>, path: &str, wanted: impl Fn(WatchKind) -> bool)
 /// Returns the requests that restore all watches: the length of each, and its lists.
 fn batches(table: &mut Watches<()>, max: usize) -> Vec<(usize, Vec<Vec<String>>)> {
     let mut batches = Vec::new();
-    table.batches(max, |batch| {
+    table.build_set_watches(max, |batch| {
         let mut body = Vec::new();
         batch.encode(&mut body, 7);
         let mut reader = Reader::new(&body);
@@ -75,8 +75,8 @@ fn batches(table: &mut Watches<()>, max: usize) -> Vec<(usize, Vec<Vec<String>>)
     batches
 }
 
-fn remove(table: &mut Watches<()>, path: &str, id: u64) -> Option<Disarm> {
-    table.remove(path, WatchId(id)).map(|((), disarm)| disarm)
+fn remove(table: &mut Watches<()>, path: &str, id: u64) -> Option<ServerRepair> {
+    table.remove(path, WatchId(id)).map(|((), repair)| repair)
 }
 
 #[test]
@@ -158,11 +158,11 @@ fn one_shot_under_a_persistent_watch_is_covered() {
 fn persistent_watch_in_flight_covers_until_it_is_refused() {
     let mut table: Watches<()> = Watches::new();
     let path = Arc::from("/a");
-    assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
-    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
-    table.on_arm_failed("/a", Data);
+    assert_eq!(table.begin_add(&path, Persistent), SendAs::Unchanged);
+    assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
+    table.on_add_failed("/a", Data);
     assert!(covered(&table, "/a", Data) && is_shared(&table, "/a"));
-    table.on_arm_failed("/a", Persistent);
+    table.on_add_failed("/a", Persistent);
     assert!(!covered(&table, "/a", Data) && !is_shared(&table, "/a"));
 }
 
@@ -212,35 +212,39 @@ fn refused_persistent_watch_costs_the_connection_only_if_a_read_relied_on_it() {
     let path = Arc::from("/a");
     // The read requested no watch of its own, so its watch would never fire.
     let mut table: Watches<()> = Watches::new();
-    assert_eq!(table.arming(&path, Persistent), SendAs::Unchanged);
-    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
+    assert_eq!(table.begin_add(&path, Persistent), SendAs::Unchanged);
+    assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
     // Reads that fail by themselves change nothing about that.
-    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing);
-    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
-    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Reconnect);
+    assert_eq!(table.on_add_failed("/a", Data), ServerRepair::Nothing);
+    assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
+    assert_eq!(table.on_add_failed("/a", Persistent), ServerRepair::Reconnect);
 
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
-    table.arming(&path, Persistent);
-    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing, "it was there before");
-    assert_eq!(table.arming(&path, Data), SendAs::Unchanged, "and the next one has to ask");
-    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing);
+    table.begin_add(&path, Persistent);
+    assert_eq!(table.on_add_failed("/a", Persistent), ServerRepair::Nothing, "it was there before");
+    assert_eq!(table.begin_add(&path, Data), SendAs::Unchanged, "and the next one has to ask");
+    assert_eq!(table.on_add_failed("/a", Data), ServerRepair::Nothing);
 
     // It relied on a watch that was set, before or after the read was sent.
     for confirmed_first in [true, false] {
         let mut table = Watches::new();
-        table.arming(&path, Persistent);
+        table.begin_add(&path, Persistent);
         if confirmed_first {
-            table.armed(&path, Persistent, WatchId(1), ());
+            table.on_added(&path, Persistent, WatchId(1), ());
         }
-        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
+        assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
         if !confirmed_first {
-            table.armed(&path, Persistent, WatchId(1), ());
+            table.on_added(&path, Persistent, WatchId(1), ());
         }
-        table.armed(&path, Data, WatchId(2), ());
-        table.arming(&path, Persistent);
-        assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing, "{confirmed_first}");
-        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
+        table.on_added(&path, Data, WatchId(2), ());
+        table.begin_add(&path, Persistent);
+        assert_eq!(
+            table.on_add_failed("/a", Persistent),
+            ServerRepair::Nothing,
+            "{confirmed_first}"
+        );
+        assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
     }
 }
 
@@ -251,26 +255,26 @@ fn read_after_a_refused_persistent_watch_relies_on_the_next_one() {
     let mut table: Watches<()> = Watches::new();
     arm(&mut table, "/a", Data, 1);
     for _ in 0..2 {
-        table.arming(&path, Persistent);
+        table.begin_add(&path, Persistent);
     }
-    assert_eq!(table.on_arm_failed("/a", Persistent), Disarm::Nothing);
-    assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch);
+    assert_eq!(table.on_add_failed("/a", Persistent), ServerRepair::Nothing);
+    assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch);
 }
 
 #[test]
 fn refused_recursive_watch_costs_the_connection_if_a_persistent_one_may_have_set_it() {
     let path = Arc::from("/a");
     let mut table: Watches<()> = Watches::new();
-    assert_eq!(table.arming(&path, Recursive), SendAs::Unchanged);
-    assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
-    assert_eq!(table.on_arm_failed("/a", Recursive), Disarm::Reconnect);
+    assert_eq!(table.begin_add(&path, Recursive), SendAs::Unchanged);
+    assert_eq!(table.begin_add(&path, Persistent), SendAs::WithRecursive);
+    assert_eq!(table.on_add_failed("/a", Recursive), ServerRepair::Reconnect);
 
     // Unless the recursive watch was set before.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
-    table.arming(&path, Recursive);
-    assert_eq!(table.arming(&path, Persistent), SendAs::WithRecursive);
-    assert_eq!(table.on_arm_failed("/a", Recursive), Disarm::Nothing);
+    table.begin_add(&path, Recursive);
+    assert_eq!(table.begin_add(&path, Persistent), SendAs::WithRecursive);
+    assert_eq!(table.on_add_failed("/a", Recursive), ServerRepair::Nothing);
 }
 
 #[test]
@@ -282,25 +286,25 @@ fn removal_on_request_is_known_to_the_requests_behind_it() {
         arm(&mut table, "/a", lasting, 1);
         table.before_send(&removal(WatcherType::Any), &mut Vec::new());
         assert_eq!(
-            table.arming(&path, Data),
+            table.begin_add(&path, Data),
             SendAs::Unchanged,
             "nothing will be there to rely on"
         );
-        table.on_arm_failed("/a", Data);
+        table.on_add_failed("/a", Data);
         // Refused: an overloaded server keeps the watch.
         table.on_remove_refused("/a");
-        assert_eq!(table.arming(&path, Data), SendAs::WithoutWatch, "{lasting:?}");
+        assert_eq!(table.begin_add(&path, Data), SendAs::WithoutWatch, "{lasting:?}");
     }
     // A watch that was set after the removal is new, so the server reports the changes of children
     // itself.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     table.before_send(&removal(WatcherType::Any), &mut Vec::new());
-    table.arming(&path, Persistent);
-    assert_eq!(table.removed("/a", WatcherType::Any, |_, _, ()| ()), Disarm::Nothing);
-    table.armed(&path, Persistent, WatchId(2), ());
+    table.begin_add(&path, Persistent);
+    assert_eq!(table.on_removed("/a", WatcherType::Any, |_, _, ()| ()), ServerRepair::Nothing);
+    table.on_added(&path, Persistent, WatchId(2), ());
     assert_eq!(implied(&mut table, EventKind::Created, "/a/b", 9), None);
-    assert_eq!(table.removed("/a", WatcherType::Any, |_, _, ()| ()), Disarm::Nothing);
+    assert_eq!(table.on_removed("/a", WatcherType::Any, |_, _, ()| ()), ServerRepair::Nothing);
     assert!(table.entries.is_empty());
 }
 
@@ -319,8 +323,8 @@ fn removal_that_would_remove_a_persistent_watch_too_is_deferred() {
     );
     assert_eq!(frame[8..12], OpCode::CheckWatches.raw().to_be_bytes());
     assert_eq!(
-        table.removed("/a", WatcherType::Data, |_, _, ()| ()),
-        Disarm::Remove(WatcherType::Any)
+        table.on_removed("/a", WatcherType::Data, |_, _, ()| ()),
+        ServerRepair::Remove(WatcherType::Any)
     );
 }
 
@@ -329,12 +333,12 @@ fn watch_given_up_under_a_request_that_fails_is_taken_off_the_server() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     let path = Arc::from("/a");
-    table.arming(&path, Data);
-    table.arming(&path, Child);
+    table.begin_add(&path, Data);
+    table.begin_add(&path, Child);
     // Not now, because the removal would reach the server after the requests in flight.
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(table.on_arm_failed("/a", Data), Disarm::Nothing, "one is still under way");
-    assert_eq!(table.on_arm_failed("/a", Child), Disarm::Remove(WatcherType::Any));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+    assert_eq!(table.on_add_failed("/a", Data), ServerRepair::Nothing, "one is still under way");
+    assert_eq!(table.on_add_failed("/a", Child), ServerRepair::Remove(WatcherType::Any));
     assert!(table.entries.is_empty());
 }
 
@@ -350,8 +354,12 @@ fn last_watch_of_its_kind_is_taken_off_the_server() {
         let mut table = Watches::new();
         arm(&mut table, "/a", kind, 1);
         arm(&mut table, "/a", kind, 2);
-        assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-        assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(watcher_type)), "{kind:?}");
+        assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+        assert_eq!(
+            remove(&mut table, "/a", 2),
+            Some(ServerRepair::Remove(watcher_type)),
+            "{kind:?}"
+        );
         assert_eq!(remove(&mut table, "/a", 2), None, "once");
     }
 }
@@ -362,9 +370,9 @@ fn data_and_exist_share_the_servers_table() {
     arm(&mut table, "/a", Data, 1);
     arm(&mut table, "/a", Exist, 2);
     arm(&mut table, "/a", Child, 3);
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 3), Some(Disarm::Remove(WatcherType::Children)));
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Data)));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+    assert_eq!(remove(&mut table, "/a", 3), Some(ServerRepair::Remove(WatcherType::Children)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Remove(WatcherType::Data)));
 }
 
 #[test]
@@ -373,44 +381,44 @@ fn what_would_hurt_another_watch_stays_until_the_last_is_gone() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Recursive, 2);
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Nothing));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Remove(WatcherType::Any)));
 
     // A persistent watch that is dropped before a one-shot one is stale, and is removed with it...
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Any)));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Remove(WatcherType::Any)));
 
     // ... also if the one-shot watch ends with its event.
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
     remove(&mut table, "/a", 1);
-    let (heard, disarm) = fire(&mut table, EventKind::DataChanged, "/a");
-    assert_eq!((heard, disarm), (vec![2], Disarm::Remove(WatcherType::Any)));
+    let (heard, repair) = fire(&mut table, EventKind::DataChanged, "/a");
+    assert_eq!((heard, repair), (vec![2], ServerRepair::Remove(WatcherType::Any)));
 
     // A one-shot watch on a path with a persistent one was never set on the server.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     arm(&mut table, "/a", Data, 2);
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Nothing));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Remove(WatcherType::Any)));
 
     // The request for the recursive watch that follows a persistent one leaves nothing in flight.
     let mut table = Watches::new();
     arm(&mut table, "/a", Recursive, 1);
     arm(&mut table, "/a", Persistent, 2);
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Nothing));
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Remove(WatcherType::Any)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Nothing));
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Remove(WatcherType::Any)));
 
     // A persistent watch that was ended in this client only is still there too.
     let mut table = Watches::new();
     arm(&mut table, "/a", Persistent, 1);
     arm(&mut table, "/a", Data, 2);
     take(&mut table, "/a", |kind| kind == Persistent);
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Any)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Remove(WatcherType::Any)));
 }
 
 #[test]
@@ -418,12 +426,12 @@ fn watch_given_up_during_a_request_is_taken_off_with_the_last_one() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
     let path = Arc::from("/a");
-    table.arming(&path, Child);
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    table.armed(&path, Child, WatchId(2), ());
+    table.begin_add(&path, Child);
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+    table.on_added(&path, Child, WatchId(2), ());
     assert_eq!(
         remove(&mut table, "/a", 2),
-        Some(Disarm::Remove(WatcherType::Any)),
+        Some(ServerRepair::Remove(WatcherType::Any)),
         "not only the watch on the children"
     );
 }
@@ -433,10 +441,10 @@ fn nothing_is_taken_back_while_the_path_is_being_armed() {
     let mut table = Watches::new();
     arm(&mut table, "/a", Data, 1);
     let path = Arc::from("/a");
-    table.arming(&path, Data);
+    table.begin_add(&path, Data);
     // The removal would reach the server after the new watch, and remove it.
-    assert_eq!(remove(&mut table, "/a", 1), Some(Disarm::Nothing));
-    table.armed(&path, Data, WatchId(2), ());
+    assert_eq!(remove(&mut table, "/a", 1), Some(ServerRepair::Nothing));
+    table.on_added(&path, Data, WatchId(2), ());
     assert_eq!(fire(&mut table, EventKind::Created, "/a").0, [2]);
 }
 
@@ -448,7 +456,7 @@ fn new_connection_removes_no_watch_of_the_old_connection() {
     remove(&mut table, "/a", 1);
     batches(&mut table, 1_000);
     // The new server has only the data watch.
-    assert_eq!(remove(&mut table, "/a", 2), Some(Disarm::Remove(WatcherType::Data)));
+    assert_eq!(remove(&mut table, "/a", 2), Some(ServerRepair::Remove(WatcherType::Data)));
 
     // And it has the persistent watches, on which reads can rely.
     for lasting in [Persistent, Recursive] {
@@ -464,16 +472,16 @@ fn paths_without_watches_are_forgotten() {
     let mut table = Watches::new();
     for n in 0..100 {
         let path = Arc::from(format!("/{n}"));
-        table.arming(&path, Data);
+        table.begin_add(&path, Data);
         match n % 4 {
-            0 => assert_eq!(table.on_arm_failed(&path, Data), Disarm::Nothing),
-            _ => table.armed(&path, Data, WatchId(n), ()),
+            0 => assert_eq!(table.on_add_failed(&path, Data), ServerRepair::Nothing),
+            _ => table.on_added(&path, Data, WatchId(n), ()),
         }
         match n % 4 {
             1 => drop(remove(&mut table, &path, n)),
             2 => {
                 let heard = fire(&mut table, EventKind::Deleted, &path);
-                assert_eq!(heard, (vec![n], Disarm::Nothing));
+                assert_eq!(heard, (vec![n], ServerRepair::Nothing));
             }
             3 => drop(take(&mut table, &path, |_| true)),
             _ => {}

@@ -62,18 +62,18 @@ impl Model {
     }
 
     /// A removal must not affect a remaining watch on the server, and must be sent if none remains.
-    fn check(&self, path: &str, disarm: Disarm) -> Result<(), TestCaseError> {
+    fn check(&self, path: &str, repair: ServerRepair) -> Result<(), TestCaseError> {
         let left = self.on(path);
-        match disarm {
-            Disarm::Remove(WatcherType::Any) => prop_assert!(left.is_empty(), "{left:?}"),
-            Disarm::Remove(WatcherType::Data) => {
+        match repair {
+            ServerRepair::Remove(WatcherType::Any) => prop_assert!(left.is_empty(), "{left:?}"),
+            ServerRepair::Remove(WatcherType::Data) => {
                 prop_assert!(left.iter().all(|k| *k == Child), "{left:?}")
             }
-            Disarm::Remove(WatcherType::Children) => {
+            ServerRepair::Remove(WatcherType::Children) => {
                 prop_assert!(left.iter().all(|k| matches!(k, Data | Exist)), "{left:?}")
             }
-            Disarm::Remove(other) => prop_assert!(false, "{other:?} is unknown before 3.9"),
-            Disarm::Nothing | Disarm::Reconnect => prop_assert!(!left.is_empty()),
+            ServerRepair::Remove(other) => prop_assert!(false, "{other:?} is unknown before 3.9"),
+            ServerRepair::Nothing | ServerRepair::Reconnect => prop_assert!(!left.is_empty()),
         }
         Ok(())
     }
@@ -94,20 +94,20 @@ proptest! {
                     model.0.push((id, PATHS[path], KINDS[kind]));
                 }
                 Step::Refuse(path, kind) => {
-                    table.arming(&Arc::from(PATHS[path]), KINDS[kind]);
-                    table.on_arm_failed(PATHS[path], KINDS[kind]);
+                    table.begin_add(&Arc::from(PATHS[path]), KINDS[kind]);
+                    table.on_add_failed(PATHS[path], KINDS[kind]);
                 }
                 Step::Remove(at) if at < model.0.len() => {
                     let (id, path, _) = model.0.remove(at);
-                    let disarm = remove(&mut table, path, id).expect("it is there");
-                    model.check(path, disarm)?;
+                    let repair = remove(&mut table, path, id).expect("it is there");
+                    model.check(path, repair)?;
                 }
                 Step::Remove(_) => prop_assert_eq!(remove(&mut table, "/a", 9_999), None),
                 Step::Fire(path, event) => {
-                    let (heard, disarm) = fire(&mut table, EVENTS[event], PATHS[path]);
+                    let (heard, repair) = fire(&mut table, EVENTS[event], PATHS[path]);
                     prop_assert_eq!(heard, model.fire(EVENTS[event], PATHS[path]));
-                    if disarm != Disarm::Nothing {
-                        model.check(PATHS[path], disarm)?;
+                    if repair != ServerRepair::Nothing {
+                        model.check(PATHS[path], repair)?;
                     }
                 }
                 Step::Take(path, kind) => {
@@ -132,7 +132,7 @@ proptest! {
                 .flat_map(|(list, paths)| paths.into_iter().map(move |path| (list, path)))
                 .collect();
             told.sort_unstable();
-            let wanted = model.0.iter().map(|(_, at, kind)| (kind.list(), (*at).to_owned()));
+            let wanted = model.0.iter().map(|(_, at, kind)| (kind.list_index(), (*at).to_owned()));
             let mut wanted: Vec<_> = wanted.collect();
             wanted.sort_unstable();
             wanted.dedup();

@@ -302,11 +302,11 @@ impl Client {
         self.server.asked.push_back(SentRequest { frame, change: Some(change), refused });
     }
 
-    fn disarm(&mut self, path: &str, disarm: Disarm) {
+    fn repair(&mut self, path: &str, repair: ServerRepair) {
         if !self.is_connected {
             return;
         }
-        if let Disarm::Remove(watcher_type) = disarm {
+        if let ServerRepair::Remove(watcher_type) = repair {
             let mut frame = Vec::new();
             frame::append_request(&mut frame, OpCode::RemoveWatches, |out| {
                 Writer::new(out).string(path);
@@ -377,7 +377,7 @@ impl Client {
         self.is_connected = true;
         let seen = self.seen;
         let mut requests = Vec::new();
-        self.table.batches(40, |batch| {
+        self.table.build_set_watches(40, |batch| {
             let mut request = Vec::new();
             batch.encode(&mut request, seen);
             requests.push(request);
@@ -411,7 +411,7 @@ impl Client {
                 for (event, path) in self.table.interpret(event, &path, None).into_iter().flatten()
                 {
                     let mut heard = Vec::new();
-                    let disarm = self.table.fire(event, path, |id, (), _, last| {
+                    let repair = self.table.fire(event, path, |id, (), _, last| {
                         if last {
                             heard.push(id);
                         }
@@ -420,31 +420,31 @@ impl Client {
                         self.hear(id, Some((event, path)));
                         self.watches.iter_mut().for_each(|w| w.replayed |= w.id == id);
                     }
-                    self.disarm(path, disarm);
+                    self.repair(path, repair);
                 }
             }
             Some(ServerMessage::Event(event, path, zxid)) => {
                 for (event, path) in self.table.interpret(event, &path, zxid).into_iter().flatten()
                 {
                     let mut heard = Vec::new();
-                    let disarm = self.table.fire(event, path, |id, (), _, _| heard.push(id));
+                    let repair = self.table.fire(event, path, |id, (), _, _| heard.push(id));
                     heard.into_iter().for_each(|id| self.hear(id, Some((event, path))));
-                    self.disarm(path, disarm);
+                    self.repair(path, repair);
                 }
             }
             Some(ServerMessage::Answer(Change::Arm(Arming { path, kind, id, .. }), true, _)) => {
-                self.table.armed(&path, kind, id, ());
+                self.table.on_added(&path, kind, id, ());
             }
             Some(ServerMessage::Answer(Change::Arm(Arming { path, kind, .. }), false, _)) => {
-                let disarm = self.table.on_arm_failed(&path, kind);
-                self.disarm(&path, disarm);
-                return disarm != Disarm::Reconnect;
+                let repair = self.table.on_add_failed(&path, kind);
+                self.repair(&path, repair);
+                return repair != ServerRepair::Reconnect;
             }
             Some(ServerMessage::Answer(Change::Remove { path, watcher_type }, ..)) => {
                 let mut gone = Vec::new();
-                let disarm = self.table.removed(&path, watcher_type, |_, id, ()| gone.push(id));
+                let repair = self.table.on_removed(&path, watcher_type, |_, id, ()| gone.push(id));
                 gone.into_iter().for_each(|id| self.hear(id, None));
-                self.disarm(&path, disarm);
+                self.repair(&path, repair);
             }
         }
         true
@@ -467,9 +467,9 @@ impl Client {
             Step::Drop(at) => {
                 if let Some(watch) = self.watches.get_mut(at).filter(|watch| !watch.dropped) {
                     let path = watch.path.clone();
-                    if let Some(((), disarm)) = self.table.remove(&path, watch.id) {
+                    if let Some(((), repair)) = self.table.remove(&path, watch.id) {
                         watch.dropped = true;
-                        self.disarm(&path, disarm);
+                        self.repair(&path, repair);
                     }
                 }
             }
