@@ -50,8 +50,8 @@ pub(crate) struct Prepared {
 }
 
 impl Security {
-    /// Returns the settings that the scheme of a connect string stands for: `zks://` is TLS with
-    /// all defaults.
+    /// Returns the settings that a connect string's scheme implies: `zks://` means TLS with all
+    /// defaults.
     pub(crate) fn of_scheme(is_secure: bool) -> Result<Self, String> {
         #[cfg_attr(not(feature = "tls"), allow(unused_mut))]
         let mut security = Self::default();

@@ -67,7 +67,7 @@ impl Sasl {
         }
     }
 
-    /// Returns the name of the user, as far as it is known.
+    /// Returns the user's name. If only the Kerberos ticket has the name, returns a description.
     pub(crate) fn user(&self) -> &str {
         match &self.0 {
             #[cfg(feature = "sasl")]
@@ -79,7 +79,7 @@ impl Sasl {
         }
     }
 
-    /// Returns why the credentials cannot be used, as far as that is known without a server.
+    /// Checks the credentials for problems that can be found without a server.
     pub(crate) fn check(&self) -> Result<(), String> {
         match &self.0 {
             #[cfg(feature = "sasl")]

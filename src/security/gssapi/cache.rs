@@ -8,7 +8,7 @@ use crate::security::gssapi::library::Api;
 pub(super) struct TicketCache {
     pub(super) api: &'static Api,
     pub(super) name: String,
-    process: u32,
+    creator_pid: u32,
 }
 
 impl TicketCache {
@@ -16,7 +16,7 @@ impl TicketCache {
         Self {
             api,
             name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
-            process: std::process::id(),
+            creator_pid: std::process::id(),
         }
     }
 }
@@ -24,7 +24,7 @@ impl TicketCache {
 impl Drop for TicketCache {
     fn drop(&mut self) {
         // In a forked child, a thread of the parent may hold the library's locks for ever.
-        if self.process == std::process::id() {
+        if self.creator_pid == std::process::id() {
             self.api.destroy_cache(&self.name);
         }
     }

@@ -40,25 +40,26 @@ pub(super) enum ExchangeStage {
     Proof,
     /// The server has to offer security layers.
     Layers,
-    /// The server has to accept the choice.
+    /// The server has to accept the client's choice of "no security layer".
     Choice,
 }
 
 impl GssApi {
-    fn refused(&self, code: Code) -> ConnectError {
+    fn note_refusal(&self, code: Code) -> ConnectError {
         let server = &self.server;
         let why = format!("the server rejected the Kerberos ticket for {server}: {code}");
-        self.rejected(ConnectError::new(ConnectFailure::Credentials, why))
+        self.note_rejected(ConnectError::new(ConnectFailure::Credentials, why))
     }
 
     /// Notes the rejection. Unless it is final, the client tries again with a new ticket.
-    fn rejected(&self, reason: ConnectError) -> ConnectError {
-        let is_final = self.known.rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
+    fn note_rejected(&self, reason: ConnectError) -> ConnectError {
+        let is_final =
+            self.known.note_rejected(self.cache.as_ref().map(|cache| cache.name.as_str()));
         if is_final { reason } else { ConnectError::new(ConnectFailure::Unreachable, reason.why) }
     }
 
-    pub(super) fn done(&self) -> Step {
-        self.known.accepted();
+    pub(super) fn finish(&self) -> Step {
+        self.known.note_accepted();
         Step::Done
     }
 
@@ -82,7 +83,7 @@ impl GssApi {
                 self.stage = ExchangeStage::Choice;
                 self.context.wrap(&[NO_LAYER, 0, 0, 0]).map(Step::Send)
             }
-            ExchangeStage::Choice => Ok(self.done()),
+            ExchangeStage::Choice => Ok(self.finish()),
         }
     }
 }
@@ -96,15 +97,16 @@ impl Mechanism for GssApi {
     }
 
     fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
-        match (reply.map_err(|code| self.refused(code))?, &self.stage) {
-            (None, ExchangeStage::Choice) => Ok(self.done()),
-            // A server with `allowSaslFailedClients` rejects a ticket in the same way.
+        match (reply.map_err(|code| self.note_refusal(code))?, &self.stage) {
+            (None, ExchangeStage::Choice) => Ok(self.finish()),
+            // A server without SASL replies with a null token. So does a server with
+            // `allowSaslFailedClients` that rejects the ticket.
             (None, ExchangeStage::Proof) => {
                 let mut reason = unavailable();
                 reason.why += "; or it has rejected the Kerberos ticket";
-                Err(self.rejected(reason))
+                Err(self.note_rejected(reason))
             }
-            (None, _) => Err(self.refused(Code::Ok)),
+            (None, _) => Err(self.note_refusal(Code::Ok)),
             (Some(token), _) => self.next(token).map_err(|GssError { text, .. }| {
                 let why = format!(
                     "Kerberos authentication failed (does the server use Krb5LoginModule?): {text}"

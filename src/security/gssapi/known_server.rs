@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use crate::security::gssapi::library::{GssError, Name};
 
-/// See the [module](self).
+/// One server's cached principal, and whether that server has rejected a ticket.
 #[derive(Debug, Default)]
 pub(super) struct KnownServer(Mutex<KnownServerState>);
 
@@ -14,7 +14,7 @@ struct KnownServerState {
     name: Option<Name>,
     /// Whether the server has rejected the last ticket.
     has_rejected: bool,
-    /// The name of the cache that the last rejected ticket was from.
+    /// The name of the ticket cache that held the last rejected ticket.
     rejected_cache: Option<String>,
 }
 
@@ -38,17 +38,17 @@ impl KnownServer {
         self.0.lock().name = None;
     }
 
-    pub(super) fn has_rejected(&self, cache: &str) -> bool {
+    pub(super) fn has_rejected_ticket_from(&self, cache: &str) -> bool {
         self.0.lock().rejected_cache.as_deref() == Some(cache)
     }
 
-    pub(super) fn accepted(&self) {
+    pub(super) fn note_accepted(&self) {
         self.0.lock().has_rejected = false;
     }
 
     /// Notes a rejection, and returns whether it is final. The first rejection in a row is not
     /// final: the server may have a new key, or the host name may stand for another server now.
-    pub(super) fn rejected(&self, cache: Option<&str>) -> bool {
+    pub(super) fn note_rejected(&self, cache: Option<&str>) -> bool {
         let next = KnownServerState {
             name: None,
             has_rejected: true,

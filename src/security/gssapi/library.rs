@@ -18,7 +18,7 @@ use libloading::Library;
 
 use self::exit::call;
 pub(super) use self::exit::guard_exit;
-use self::status::{CONTINUE, ERRORS, Status};
+use self::status::{CONTINUE, ERROR_BITS, Status};
 use crate::secret::Secret;
 
 /// The functions of the library.
@@ -39,7 +39,7 @@ pub(super) struct Api {
     free_context: FreeContext,
     resolve_cache: ResolveCache,
     destroy_cache: DestroyCache,
-    /// Keeps the functions in memory.
+    /// Keeps the library loaded, so that the function pointers stay valid.
     _library: Library,
 }
 
@@ -253,7 +253,7 @@ impl Api {
         };
         let mut minor = 0;
         let mut handle = null_mut();
-        let mut text = borrowed(text.as_bytes());
+        let mut text = borrowed_buffer(text.as_bytes());
         // SAFETY: the library copies the text.
         let major =
             call(|| unsafe { (self.import_name)(&mut minor, &mut text, &oid, &mut handle) });
@@ -327,28 +327,28 @@ impl Api {
     }
 
     fn check(&self, major: Status, minor: Status) -> Result<(), GssError> {
-        if major & ERRORS == 0 {
+        if major & ERROR_BITS == 0 {
             return Ok(());
         }
         // Prefer the mechanism's message, which is more specific. The library may map the minor
         // status 0 to another number, whose message is "Success".
-        let text = self.text(minor, MECHANISM_CODE);
+        let text = self.status_text(minor, MECHANISM_CODE);
         let text = text.filter(|text| minor != 0 && !matches!(text.as_str(), "" | "Success"));
-        let text = text.or_else(|| self.text(major, GSS_CODE)).unwrap_or_default();
+        let text = text.or_else(|| self.status_text(major, GSS_CODE)).unwrap_or_default();
         Err(GssError { minor, text })
     }
 
-    fn text(&self, code: Status, kind: c_int) -> Option<String> {
+    fn status_text(&self, code: Status, kind: c_int) -> Option<String> {
         let mut minor = 0;
         let mut more = 0;
-        let mut text = empty();
+        let mut text = empty_buffer();
         let mechanism = oid(KERBEROS);
         // SAFETY: the library allocates the text, and `take` releases it.
         let major = call(|| unsafe {
             (self.display_status)(&mut minor, code, kind, &mechanism, &mut more, &mut text)
         });
         let text = self.take(text);
-        if major & ERRORS != 0 {
+        if major & ERROR_BITS != 0 {
             return None;
         }
         Some(String::from_utf8_lossy(text.expose()).into_owned())
@@ -370,8 +370,9 @@ impl Api {
 }
 
 impl Name {
-    /// Returns the Kerberos principal of this name. For a service, this may ask the name server, as
-    /// each use of the unresolved name would. A name that is already resolved is only copied.
+    /// Returns the Kerberos principal of this name. For a service, this may make a DNS lookup,
+    /// which each use of the unresolved name would otherwise repeat. A name that is already
+    /// resolved is only copied.
     pub(super) fn resolve(&self) -> Result<Self, GssError> {
         let api = self.0.api;
         let mechanism = oid(KERBEROS);
@@ -424,8 +425,8 @@ impl Context {
     /// Returns the client's next token, given the server's token. The first call may ask the KDC.
     pub(super) fn step(&mut self, from_server: Option<&[u8]>) -> Result<Secret, GssError> {
         let api = self.context.api;
-        let mut input = from_server.map_or_else(empty, borrowed);
-        let mut output = empty();
+        let mut input = from_server.map_or_else(empty_buffer, borrowed_buffer);
+        let mut output = empty_buffer();
         let mut minor = 0;
         let mut flags = 0;
         let mechanism = oid(KERBEROS);
@@ -463,8 +464,8 @@ impl Context {
         let mut minor = 0;
         let mut private = 0;
         let mut quality = 0;
-        let mut input = borrowed(message);
-        let mut output = empty();
+        let mut input = borrowed_buffer(message);
+        let mut output = empty_buffer();
         // SAFETY: as in `step`.
         let major = call(|| unsafe {
             (api.unwrap)(
@@ -485,8 +486,8 @@ impl Context {
         let api = self.context.api;
         let mut minor = 0;
         let mut private = 0;
-        let mut input = borrowed(message);
-        let mut output = empty();
+        let mut input = borrowed_buffer(message);
+        let mut output = empty_buffer();
         // SAFETY: as in `step`.
         let major = call(|| unsafe {
             (api.wrap)(&mut minor, self.context.handle, 0, 0, &mut input, &mut private, &mut output)
@@ -515,11 +516,11 @@ fn delete_context(api: &Api, context: *mut GssHandle) {
 }
 
 /// A buffer that the library only reads.
-fn borrowed(bytes: &[u8]) -> GssBuffer {
+fn borrowed_buffer(bytes: &[u8]) -> GssBuffer {
     GssBuffer { length: bytes.len(), value: bytes.as_ptr().cast_mut().cast() }
 }
 
-fn empty() -> GssBuffer {
+fn empty_buffer() -> GssBuffer {
     GssBuffer { length: 0, value: null_mut() }
 }
 

@@ -94,8 +94,8 @@ impl Kerberos {
 
     /// Sets the host name in the principal of each server. Defaults to the name in the connect
     /// string, to which `krb5.conf` applies (`dns_canonicalize_hostname`, `rdns`). The client keeps
-    /// the result until the server rejects a ticket, so a reconnect needs no name server. For the
-    /// other host names of the connect string, it asks in the background, one every 10 s. All
+    /// the result until the server rejects a ticket, so a reconnect needs no name server. It
+    /// resolves the other host names of the connect string in the background, one every 10 s. All
     /// addresses of one host name must have the same principal.
     pub fn host(mut self, name: impl Into<String>) -> Self {
         self.host = Some(name.into());

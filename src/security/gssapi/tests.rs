@@ -92,7 +92,7 @@ fn only_a_second_rejection_in_a_row_is_final() {
     let exchange = || GssApi { known: known.clone(), ..started() };
     let rejected = || exchange().answer(Err(Code::AuthFailed)).unwrap_err().failure;
     assert_eq!(rejected(), ConnectFailure::Unreachable);
-    exchange().done();
+    exchange().finish();
     assert_eq!(
         [rejected(), rejected()],
         [ConnectFailure::Unreachable, ConnectFailure::Credentials]
@@ -123,8 +123,12 @@ fn principal_is_resolved_again_only_after_a_rejection_or_if_it_is_unknown() {
         is_resolved
     };
     assert_eq!([is_resolved(), is_resolved()], [true, false]);
-    known.rejected(Some("cache"));
-    assert!(is_resolved() && known.has_rejected("cache") && !known.has_rejected("next"));
+    known.note_rejected(Some("cache"));
+    assert!(
+        is_resolved()
+            && known.has_rejected_ticket_from("cache")
+            && !known.has_rejected_ticket_from("next")
+    );
     known.forget_principal();
     assert!(is_resolved());
 }

@@ -25,7 +25,7 @@ pub(crate) struct Tickets {
     /// The owner of the first ticket from the user's cache. Later, that cache may hold the ticket
     /// of another user.
     owner: Mutex<Option<Name>>,
-    /// The last cache that was filled.
+    /// The latest ticket cache that was filled with the keytab.
     cache: Mutex<Option<Arc<TicketCache>>>,
     /// Locked while the key is presented to the KDC, so that the attempts for several hosts present
     /// it only once.
@@ -81,7 +81,7 @@ impl Tickets {
         host: &Host,
         keytab: &Path,
     ) -> Result<GssApi, ConnectError> {
-        if let Some(known) = self.fetch_without_key(host) {
+        if let Some(known) = self.fetch_without_keytab(host) {
             return known;
         }
         // This may wait for the name server, which must not hold up the other hosts.
@@ -90,10 +90,10 @@ impl Tickets {
         // next request.
         let _kdc_guard = self.kdc_lock.try_lock_for(KDC_LOCK_TIMEOUT);
         // Another attempt may have filled a cache meanwhile.
-        if let Some(known) = self.fetch_without_key(host) {
+        if let Some(known) = self.fetch_without_keytab(host) {
             return known;
         }
-        let modified = modified(keytab);
+        let modified = modification_time(keytab);
         let known =
             self.key_rejection.lock().as_ref().and_then(|it| it.reason(modified, Instant::now()));
         if let Some(reason) = known {
@@ -129,9 +129,10 @@ impl Tickets {
     ///
     /// This passes no keytab. With a keytab, the library would ask the KDC once half of a ticket's
     /// lifetime is over, and would wait for a silent KDC longer than a session lasts.
-    fn fetch_without_key(&self, host: &Host) -> Option<Result<GssApi, ConnectError>> {
+    fn fetch_without_keytab(&self, host: &Host) -> Option<Result<GssApi, ConnectError>> {
         let cache = self.cache.lock().clone();
-        let cache = cache.filter(|cache| !self.server(host).has_rejected(&cache.name))?;
+        let cache =
+            cache.filter(|cache| !self.server(host).has_rejected_ticket_from(&cache.name))?;
         match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
             Err(error)
                 if !matches!(
@@ -191,7 +192,8 @@ impl Tickets {
         }
     }
 
-    /// Returns a server's name as the options define it, and its resolved principal.
+    /// Returns the server's Kerberos name as built from the options, and the principal that this
+    /// name resolves to.
     fn principal(&self, api: &'static Api, host: &Host) -> Result<(String, Name), GssError> {
         let options = &self.options;
         let known = self.server(host);
@@ -253,14 +255,15 @@ impl KeyRejection {
         Self { reason, modified, at, backoff }
     }
 
-    /// Returns the cached rejection, unless the keytab has changed or the backoff has ended.
+    /// Returns the reason for the rejection, or `None` if the keytab has changed or the backoff has
+    /// ended.
     fn reason(&self, modified: Option<SystemTime>, now: Instant) -> Option<ConnectError> {
         let is_current = self.modified == modified && now < self.at + self.backoff;
         if is_current { Some(self.reason.clone()) } else { None }
     }
 }
 
-fn modified(file: &Path) -> Option<SystemTime> {
+fn modification_time(file: &Path) -> Option<SystemTime> {
     file.metadata().and_then(|metadata| metadata.modified()).ok()
 }
 

@@ -56,8 +56,8 @@ impl Contents {
             .map_err(|why| format!("{}: {why}", self.name))
     }
 
-    /// Returns the keys, or for each unreadable key the reason. `key_file` is set if the key is in
-    /// a separate file.
+    /// Returns one result per key: the key, or the reason why it cannot be read. `key_file` is set
+    /// if the key is in a separate file.
     pub(super) fn entries(
         &self,
         key_file: Option<&Path>,
@@ -65,8 +65,8 @@ impl Contents {
     ) -> Result<Vec<Result<KeyEntry, String>>, String> {
         let name = &self.name;
         match self.format()? {
-            // Do not quote the key file's name. In the C library's list, it may be a misplaced
-            // password.
+            // Do not quote the key file's name. The C library takes file names and the password in
+            // one list, so the name may be a misplaced password.
             Some(_) if key_file.is_some() => Err(format!("{name}: {STORE_FOR_BOTH_ERROR}")),
             Some(format) => keystore::entries(format, &self.bytes, name, key_selector)
                 .map_err(|why| format!("{name}: {why}")),
@@ -92,7 +92,7 @@ impl Contents {
 
     /// Returns the format of a key store, or `None` if the bytes can only be PEM.
     fn format(&self) -> Result<Option<StoreFormat>, String> {
-        // A sequence, its length, and the version 3.
+        // A PKCS12 store starts with an ASN.1 sequence tag, a length, and the version number 3.
         let is_pkcs12 = |length: u8, rest: &[u8]| {
             let digits = length.saturating_sub(0x80).into();
             rest.get(digits..).is_some_and(|rest| rest.starts_with(&[2, 1, 3]))

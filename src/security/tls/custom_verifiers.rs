@@ -16,10 +16,13 @@ use rustls::{
 use crate::security::tls::fingerprint::Fingerprint;
 use crate::security::tls::keystore::has_common_name;
 
-/// Accepts certificates for other names than the server's. The rest of the certificate is checked
-/// as usual.
+/// Accepts certificates that fail only rustls' check of the host name. The rest of the certificate
+/// is checked as usual.
 #[derive(Debug)]
-pub(super) struct OtherNames(pub(super) Arc<WebPkiServerVerifier>, pub(super) AcceptedNames);
+pub(super) struct RelaxedNameVerifier(
+    pub(super) Arc<WebPkiServerVerifier>,
+    pub(super) AcceptedNames,
+);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AcceptedNames {
@@ -28,7 +31,7 @@ pub(super) enum AcceptedNames {
     Common,
 }
 
-impl ServerCertVerifier for OtherNames {
+impl ServerCertVerifier for RelaxedNameVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -76,12 +79,12 @@ impl ServerCertVerifier for OtherNames {
 
 /// Accepts certificates by their fingerprints. The server must still prove that it has the key.
 #[derive(Debug)]
-pub(super) struct Pinned {
+pub(super) struct PinnedVerifier {
     pub(super) fingerprints: Vec<Fingerprint>,
     pub(super) provider: Arc<CryptoProvider>,
 }
 
-impl Pinned {
+impl PinnedVerifier {
     fn fingerprint(&self, certificate: &[u8]) -> Option<Fingerprint> {
         let hash = self.provider.cipher_suites.iter().find_map(|suite| {
             let common = match suite {
@@ -95,7 +98,7 @@ impl Pinned {
     }
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

@@ -7,12 +7,12 @@ use rustls::{AlertDescription, CertificateError, Error};
 use crate::error::{ConnectError, ConnectFailure};
 use crate::security::tls::custom_verifiers::NOT_PINNED;
 
-/// Returns the reason if `error` comes from TLS.
+/// Explains an error that rustls has caused. Returns `None` for any other error.
 pub(crate) fn reason(error: &io::Error) -> Option<ConnectError> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     let (failure, why) = match error {
         Error::InvalidCertificate(problem) => {
-            (ConnectFailure::ServerCertificate, certificate(problem))
+            (ConnectFailure::ServerCertificate, describe_certificate_error(problem))
         }
         Error::General(why) if why.starts_with(NOT_PINNED) => {
             (ConnectFailure::ServerCertificate, why.clone())
@@ -46,7 +46,7 @@ pub(crate) fn in_handshake(error: io::Error) -> io::Error {
     }
 }
 
-fn certificate(problem: &CertificateError) -> String {
+fn describe_certificate_error(problem: &CertificateError) -> String {
     match problem {
         CertificateError::UnknownIssuer => {
             "the server's certificate is not signed by a trusted CA: see `Tls::ca_file`".into()

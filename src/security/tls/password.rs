@@ -11,28 +11,29 @@ use crate::text::{self, TextError};
 ///
 /// It may have up to 1,024 bytes. An empty password is the same as none.
 #[derive(Clone, Debug)]
-pub struct TlsPassword(Origin);
+pub struct TlsPassword(PasswordSource);
 
 #[derive(Clone, Debug)]
-enum Origin {
+enum PasswordSource {
     File(PathBuf),
     Given(Secret),
 }
 
 impl TlsPassword {
-    /// Takes the password from the first line of a file. Spaces in that line belong to the password.
+    /// Takes the password from the first line of a file. Spaces in that line belong to the
+    /// password.
     ///
     /// The client reads the file whenever it needs the password. So you can replace a store and its
     /// password together.
     #[doc(alias("passwordPath"))]
     pub fn file(file: impl AsRef<Path>) -> Self {
-        Self(Origin::File(file.as_ref().to_owned()))
+        Self(PasswordSource::File(file.as_ref().to_owned()))
     }
 
     pub(super) fn path(&self) -> Option<&PathBuf> {
         match &self.0 {
-            Origin::File(file) => Some(file),
-            Origin::Given(_) => None,
+            PasswordSource::File(file) => Some(file),
+            PasswordSource::Given(_) => None,
         }
     }
 
@@ -40,24 +41,25 @@ impl TlsPassword {
     pub(super) fn read(password: Option<&Self>) -> Result<Secret, String> {
         let password = match password.map(|password| &password.0) {
             None => Secret::default(),
-            Some(Origin::Given(password)) => password.clone(),
-            Some(Origin::File(file)) => File::open(file)
+            Some(PasswordSource::Given(password)) => password.clone(),
+            Some(PasswordSource::File(file)) => File::open(file)
                 .map_err(TextError::from)
                 .and_then(text::read_password)
                 .map_err(|error| format!("the password file {}: {error}", file.display()))?,
         };
         match password.expose().len() {
-            ..=MAX_LEN => Ok(password),
-            _ => Err(format!("the password has more than {MAX_LEN} bytes")),
+            ..=MAX_PASSWORD_LEN => Ok(password),
+            _ => Err(format!("the password has more than {MAX_PASSWORD_LEN} bytes")),
         }
     }
 }
 
 impl<T: Into<Secret>> From<T> for TlsPassword {
     fn from(password: T) -> Self {
-        Self(Origin::Given(password.into()))
+        Self(PasswordSource::Given(password.into()))
     }
 }
 
-/// JKS hashes the password again for each 20 bytes of a key.
-const MAX_LEN: usize = 1024;
+/// The maximum length of a password in bytes. It limits the work for JKS, which hashes the password
+/// again for each 20 bytes of a key.
+const MAX_PASSWORD_LEN: usize = 1024;

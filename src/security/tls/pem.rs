@@ -19,8 +19,8 @@ pub(super) enum PemKind {
 }
 
 impl PemKind {
-    /// Returns the suffix of the labels of such sections, and the kind's name for messages.
-    fn names(self) -> (&'static str, &'static str) {
+    /// Returns the suffix of this kind's PEM labels, and the kind's name for error messages.
+    fn label_suffix_and_name(self) -> (&'static str, &'static str) {
         match self {
             Self::Authority | Self::Certificate => ("CERTIFICATE", "certificate"),
             Self::PrivateKey => ("PRIVATE KEY", "private key"),
@@ -65,7 +65,7 @@ impl Pem {
             if label == "ENCRYPTED PRIVATE KEY" || body.starts_with("Proc-Type:") {
                 return Ok(Some(KeySection::Encrypted(Zeroizing::new(body.to_owned()))));
             }
-            Ok(item(PemKind::PrivateKey, label, body)?.map(KeySection::Plain))
+            Ok(decode_section(PemKind::PrivateKey, label, body)?.map(KeySection::Plain))
         })?;
         // Decrypt only the first key, because each decryption is slow.
         let (line, key) =
@@ -79,7 +79,7 @@ impl Pem {
 
     /// Returns all items of a kind, at least one.
     pub(super) fn all<T: PemObject>(&self, kind: PemKind) -> Result<Vec<T>, String> {
-        let items = self.sections(kind, |label, body| item(kind, label, body))?;
+        let items = self.sections(kind, |label, body| decode_section(kind, label, body))?;
         Ok(items.into_iter().map(|(_, item)| item).collect())
     }
 
@@ -123,7 +123,7 @@ impl Pem {
 
     fn missing_error(&self, kind: PemKind) -> String {
         let name = &self.name;
-        let (_, what) = kind.names();
+        let (_, what) = kind.label_suffix_and_name();
         format!("{name}: the file contains no {what} in PEM format")
     }
 }
@@ -131,11 +131,15 @@ impl Pem {
 const NO_END_ERROR: &str = "not a valid PEM file: the section that begins here has no END line";
 
 /// Decodes a section, if it is of this kind.
-fn item<T: PemObject>(kind: PemKind, label: &str, body: &str) -> Result<Option<T>, &'static str> {
+fn decode_section<T: PemObject>(
+    kind: PemKind,
+    label: &str,
+    body: &str,
+) -> Result<Option<T>, &'static str> {
     const DAMAGED: &str = "not a valid PEM file: the section that begins here is damaged";
-    let Some(variety) = label.strip_suffix(kind.names().0) else { return Ok(None) };
+    let Some(variety) = label.strip_suffix(kind.label_suffix_and_name().0) else { return Ok(None) };
     let plain = match variety {
-        "" | "TRUSTED " | "X509 " => kind.names().0,
+        "" | "TRUSTED " | "X509 " => kind.label_suffix_and_name().0,
         "RSA " | "EC " => label,
         _ => return Ok(None),
     };
@@ -145,7 +149,7 @@ fn item<T: PemObject>(kind: PemKind, label: &str, body: &str) -> Result<Option<T
         <(SectionKind, Vec<u8>)>::from_pem_slice(section.as_bytes()).map_err(|_| DAMAGED)?;
     if variety == "TRUSTED " {
         // OpenSSL appends the purposes for which it trusts the certificate.
-        let (_, _, purposes) = element(&der).ok_or(DAMAGED)?;
+        let (_, _, purposes) = split_der_element(&der).ok_or(DAMAGED)?;
         if kind == PemKind::Authority && !is_for_servers(purposes).ok_or(DAMAGED)? {
             return Ok(None);
         }
@@ -154,16 +158,17 @@ fn item<T: PemObject>(kind: PemKind, label: &str, body: &str) -> Result<Option<T
     Ok(T::from_pem(decoded, der))
 }
 
-/// Reads OpenSSL's `X509_CERT_AUX`: the trusted purposes, the rejected ones, and names.
+/// Whether OpenSSL's `X509_CERT_AUX` allows the certificate for servers. That structure lists
+/// trusted purposes, rejected purposes, and names. Returns `None` if it is damaged.
 fn is_for_servers(purposes: &[u8]) -> Option<bool> {
     const TRUSTED: u8 = 0x30;
     const REJECTED: u8 = 0xa0;
     /// The DER of `serverAuth` and of `anyExtendedKeyUsage`.
     const SERVERS: [&[u8]; 2] =
         [b"\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01", b"\x06\x04\x55\x1d\x25\0"];
-    let mut rest = if purposes.is_empty() { purposes } else { element(purposes)?.1 };
+    let mut rest = if purposes.is_empty() { purposes } else { split_der_element(purposes)?.1 };
     while !rest.is_empty() {
-        let (tag, list, after) = element(rest)?;
+        let (tag, list, after) = split_der_element(rest)?;
         let has_servers = SERVERS.iter().any(|id| list.windows(id.len()).any(|found| found == *id));
         if matches!((tag, has_servers), (TRUSTED, false) | (REJECTED, true)) {
             return Some(false);
@@ -173,8 +178,8 @@ fn is_for_servers(purposes: &[u8]) -> Option<bool> {
     Some(true)
 }
 
-/// Splits DER into the tag and the content of its first element, and what follows.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+/// Returns the tag of the first DER element, its content, and the bytes after it.
+fn split_der_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&[tag, first], rest) = der.split_first_chunk()?;
     let (len, rest) = match first.checked_sub(0x80) {
         None => (first.into(), rest),

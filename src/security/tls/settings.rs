@@ -47,9 +47,9 @@ use crate::security::tls::password::TlsPassword;
 /// ```
 ///
 /// A store may have up to 100 keys, and the iteration counts of a file may add up to 5,000,000.
-/// JCEKS, BCFKS, scrypt, PBMAC1 and RC4 are not supported. With *ring*, a key must be RSA with 2,048
-/// to 4,096 bits, ECDSA with P-256 or P-384, or Ed25519. In a build without optimization, opening a
-/// PKCS12 store takes seconds.
+/// JCEKS, BCFKS, scrypt, PBMAC1 and RC4 are not supported. With *ring*, a key must be RSA with
+/// 2,048 to 4,096 bits, ECDSA with P-256 or P-384, or Ed25519. In a build without optimization,
+/// opening a PKCS12 store takes seconds.
 ///
 /// The client reads the files when it starts, and reads them again before a new connection if one
 /// of them has changed. So you can replace certificates without a restart. If the new files are
@@ -68,7 +68,8 @@ pub struct Tls {
     pub(crate) always_verifies_store: bool,
     pub(super) identity: Option<Identity>,
     pub(super) key_selector: KeySelector,
-    /// Whether the common name counts in a certificate without other names, as in Java.
+    /// Whether a certificate without a `subjectAltName` may match the host by its common name, as
+    /// in Java.
     pub(crate) takes_common_name: bool,
     pub(super) verify: Verify,
     pub(super) crl_file: Option<PathBuf>,
@@ -221,8 +222,8 @@ impl Tls {
         self
     }
 
-    /// Sets the password of the client's store, or of its encrypted key in PEM format. It is ignored
-    /// if the key is in PEM format and not encrypted.
+    /// Sets the password of the client's store, or of its encrypted key in PEM format. It is
+    /// ignored if the key is in PEM format and not encrypted.
     #[doc(alias("keyStorePassword", "keyfile_password", "passphrase"))]
     pub fn identity_password(mut self, password: impl Into<TlsPassword>) -> Self {
         self.key_selector.password = Some(password.into());
@@ -239,10 +240,10 @@ impl Tls {
 
     /// Uses only the key with this alias in the client's store. Upper and lower case do not matter.
     ///
-    /// By default, the client chooses among the keys for each connection. It prefers, in this order:
-    /// a certificate of a CA that the server names, one that is meant for clients, one that is valid
-    /// now, the type of key that the server prefers, and the first in the file. It skips a key that
-    /// it cannot decrypt or use, and logs a warning.
+    /// By default, the client chooses among the keys for each connection. It prefers, in this
+    /// order: a certificate of a CA that the server names, one that is meant for clients, one that
+    /// is valid now, the type of key that the server prefers, and the first in the file. It skips a
+    /// key that it cannot decrypt or use, and logs a warning.
     pub fn identity_alias(mut self, alias: impl Into<String>) -> Self {
         self.key_selector.alias = Some(alias.into());
         self
@@ -255,9 +256,9 @@ impl Tls {
     }
 
     /// Rejects servers whose certificate has been revoked, according to the revocation lists in
-    /// this file. The file must contain a list of every CA that has signed a server's certificate;
-    /// otherwise that certificate is rejected too. Has no effect on [pinned](Verify::Pinned)
-    /// certificates.
+    /// this file. The file must contain one revocation list for each CA that has signed a server's
+    /// certificate. If a CA's list is missing, its certificates are rejected too. Has no effect on
+    /// [pinned](Verify::Pinned) certificates.
     ///
     /// The client also uses lists that have expired. OCSP is not supported.
     pub fn crl_file(mut self, pem: impl AsRef<Path>) -> Self {
@@ -272,12 +273,13 @@ impl Tls {
         self
     }
 
-    /// Whether the client has a certificate, as far as that is known.
+    /// Whether these settings name a client certificate. A caller-supplied rustls configuration is
+    /// not examined.
     pub(crate) fn has_identity(&self) -> bool {
         self.identity.is_some()
     }
 
-    /// Whether there are settings that a rustls configuration of the caller would override.
+    /// Whether a caller-supplied rustls configuration would override any of these settings.
     pub(super) fn has_custom_settings(&self) -> bool {
         // Passwords and an alias have no effect without their files.
         let Self { trust, identity, verify, crl_file, versions, ciphers, .. } = self;

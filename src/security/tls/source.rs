@@ -19,7 +19,7 @@ use crate::error::{ConnectError, ConnectFailure};
 use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
 use crate::security::tls::contents::Contents;
-use crate::security::tls::custom_verifiers::{AcceptedNames, OtherNames, Pinned};
+use crate::security::tls::custom_verifiers::{AcceptedNames, PinnedVerifier, RelaxedNameVerifier};
 use crate::security::tls::failure::is_before_version_3;
 use crate::security::tls::keystore;
 use crate::security::tls::pem::PemKind;
@@ -30,7 +30,7 @@ use crate::session::hosts::Host;
 /// The TLS settings of a client, with the configuration that was last made from them.
 pub(crate) struct Source {
     settings: Tls,
-    current: Mutex<LoadedConfig>,
+    loaded_config: Mutex<LoadedConfig>,
     label: Arc<Label>,
 }
 
@@ -59,16 +59,17 @@ impl Source {
     pub(crate) fn of_client(settings: Tls, label: Arc<Label>) -> Result<Self, String> {
         let stamps = read_stamps(&settings);
         let config = Arc::new(configure(&settings, &label)?);
-        Ok(Self { settings, current: Mutex::new(LoadedConfig { stamps, config }), label })
+        Ok(Self { settings, loaded_config: Mutex::new(LoadedConfig { stamps, config }), label })
     }
 
-    /// Whether [`session`](Self::session) looks at files, which may block.
+    /// Whether the settings name any files. If so, [`session`](Self::session) checks them and may
+    /// block.
     pub(crate) fn has_files(&self) -> bool {
         self.settings.files().next().is_some()
     }
 
-    /// Starts a session with `host`, with the files as they are now. `new` is the constructor of
-    /// one of rustls' types for a session.
+    /// Starts a TLS session with `host`, using the current certificate files. `new` constructs the
+    /// rustls connection, buffered or unbuffered.
     pub(crate) fn session<S>(
         &self,
         host: &Host,
@@ -76,7 +77,8 @@ impl Source {
     ) -> Result<S, ConnectError> {
         let mut config = self.config();
         let name = server_name(host).map_err(|why| ConnectError::new(ConnectFailure::Tls, why))?;
-        // Java's servers refuse a name with an underscore, although certificates may have one.
+        // Java's servers refuse an SNI name with an underscore, although a certificate may contain
+        // such a name.
         if host.name.contains('_') && config.enable_sni {
             let mut without_name = ClientConfig::clone(&config);
             without_name.enable_sni = false;
@@ -90,21 +92,21 @@ impl Source {
     fn config(&self) -> Arc<ClientConfig> {
         // Read the metadata without the lock, because the IO thread may wait for that lock.
         let stamps = read_stamps(&self.settings);
-        if self.current.lock().stamps == stamps {
-            return self.current.lock().config.clone();
+        if self.loaded_config.lock().stamps == stamps {
+            return self.loaded_config.lock().config.clone();
         }
         let made = configure(&self.settings, &self.label);
-        let mut current = self.current.lock();
+        let mut loaded_config = self.loaded_config.lock();
         match made {
             Ok(config) => {
-                current.stamps = stamps;
+                loaded_config.stamps = stamps;
                 client_log!(
                     Info,
                     self.label,
                     target: CERTIFICATES,
                     "TLS: the certificate files have changed and were read again"
                 );
-                current.config = Arc::new(config);
+                loaded_config.config = Arc::new(config);
             }
             Err(why) => client_log!(
                 Warn,
@@ -113,7 +115,7 @@ impl Source {
                 "TLS: the old certificates are still used: {why}"
             ),
         }
-        current.config.clone()
+        loaded_config.config.clone()
     }
 }
 
@@ -170,7 +172,12 @@ fn configure(settings: &Tls, label: &Label) -> Result<ClientConfig, String> {
     let Some(identity) = &settings.identity else {
         return Ok(builder.with_no_client_auth());
     };
-    Ok(builder.with_client_cert_resolver(keys(identity, &settings.key_selector, &provider, label)?))
+    Ok(builder.with_client_cert_resolver(client_cert_resolver(
+        identity,
+        &settings.key_selector,
+        &provider,
+        label,
+    )?))
 }
 
 /// Returns the crypto provider, restricted to the ciphers of the settings.
@@ -215,11 +222,11 @@ fn verifier(
 ) -> Result<Arc<dyn ServerCertVerifier>, String> {
     if let Verify::Pinned(fingerprints) = &settings.verify {
         let fingerprints = fingerprints.clone();
-        return Ok(Arc::new(Pinned { fingerprints, provider: provider.clone() }));
+        return Ok(Arc::new(PinnedVerifier { fingerprints, provider: provider.clone() }));
     }
-    let roots = Arc::new(trusted(settings)?);
-    // A public CA does not verify a common name, and rustls applies no name constraints to a common
-    // name.
+    let roots = Arc::new(trusted_roots(settings)?);
+    // Accept a common name only from private CAs without name constraints. A public CA does not
+    // verify the common name, and rustls does not apply name constraints to it.
     let takes_common_name = settings.takes_common_name
         && !matches!(settings.trust, Trust::System)
         && roots.roots.iter().all(|ca| ca.name_constraints.is_none());
@@ -232,13 +239,15 @@ fn verifier(
         None => error.to_string(),
     })?;
     Ok(match settings.verify {
-        Verify::CaOnly => Arc::new(OtherNames(verifier, AcceptedNames::Any)),
-        Verify::Full if takes_common_name => Arc::new(OtherNames(verifier, AcceptedNames::Common)),
+        Verify::CaOnly => Arc::new(RelaxedNameVerifier(verifier, AcceptedNames::Any)),
+        Verify::Full if takes_common_name => {
+            Arc::new(RelaxedNameVerifier(verifier, AcceptedNames::Common))
+        }
         Verify::Full | Verify::Pinned(_) => verifier,
     })
 }
 
-fn trusted(settings: &Tls) -> Result<RootCertStore, String> {
+fn trusted_roots(settings: &Tls) -> Result<RootCertStore, String> {
     let trust = &settings.trust;
     let authorities = |file: Contents| file.authorities(settings).map(|all| (all, file.name));
     let (certificates, origin) = match trust {
@@ -266,7 +275,7 @@ fn trusted(settings: &Tls) -> Result<RootCertStore, String> {
 }
 
 /// Reads the client's certificates and keys. At least one key must be usable.
-fn keys(
+fn client_cert_resolver(
     identity: &Identity,
     key_selector: &KeySelector,
     provider: &CryptoProvider,
@@ -315,8 +324,8 @@ fn certified_key(entry: KeyEntry, provider: &CryptoProvider) -> Result<Certified
     let certified = CertifiedKey::new(chain, key);
     match certified.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(certified),
-        // rustls cannot parse a version 1 certificate, but only the server has to. So search its
-        // bytes for the public key.
+        // rustls cannot parse a version 1 certificate, but the server can. So search the
+        // certificate's bytes for the public key.
         Err(Error::InvalidCertificate(problem)) if is_before_version_3(&problem) => {
             let has_key =
                 certified.cert.first().zip(certified.key.public_key()).is_some_and(|(own, key)| {

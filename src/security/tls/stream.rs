@@ -19,15 +19,15 @@ pub(crate) struct Stream {
     session: UnbufferedClientConnection,
     /// Bytes from the socket that the session has not processed yet.
     incoming: ByteQueue,
-    /// The end of a record that the reader had no space for.
+    /// Decrypted bytes that did not fit into the caller's buffer.
     decrypted: ByteQueue,
     /// Records that the socket has not accepted yet.
     outgoing: ByteQueue,
     /// The number of records that were encrypted.
-    records: u64,
+    encrypted_record_count: u64,
     /// Whether the socket may have more bytes: the last read filled its buffer, or there was no
     /// read yet.
-    may_have_more: bool,
+    socket_may_have_more: bool,
     /// Whether the server has sent `close_notify`.
     is_peer_closed: bool,
     /// Why the session cannot be used any more.
@@ -36,7 +36,7 @@ pub(crate) struct Stream {
 
 /// The result of [`Stream::process`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Processed {
+enum ProcessOutcome {
     /// A record with data was decrypted. This many of its bytes are in the caller's buffer, and the
     /// rest is in `decrypted`.
     Data(usize),
@@ -52,8 +52,8 @@ impl Stream {
             incoming: ByteQueue::default(),
             decrypted: ByteQueue::default(),
             outgoing: ByteQueue::default(),
-            records: 0,
-            may_have_more: true,
+            encrypted_record_count: 0,
+            socket_may_have_more: true,
             is_peer_closed: false,
             failure: None,
         }
@@ -80,12 +80,12 @@ impl Stream {
         }
     }
 
-    /// Reads like a socket. If the result is smaller than `into`, nothing is left, neither in the
-    /// socket nor in the session.
+    /// Reads like a socket. A read that does not fill `into` means that both the socket and the TLS
+    /// buffers are empty.
     pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut read = self.decrypted.pop(into);
         // Something may have arrived since the last call. The poll does not report it again.
-        self.may_have_more = true;
+        self.socket_may_have_more = true;
         let mut empty_reads = 0;
         loop {
             let space = into.get_mut(read..).unwrap_or_default();
@@ -93,19 +93,19 @@ impl Stream {
                 return Ok(read);
             }
             match self.process(space) {
-                Ok(Processed::Data(n)) => {
+                Ok(ProcessOutcome::Data(n)) => {
                     read += n;
                     empty_reads = 0;
                     continue;
                 }
-                Ok(Processed::NeedsInput) => {}
+                Ok(ProcessOutcome::NeedsInput) => {}
                 // Return the data first. The next read reports the error or the end again.
                 Err(_) if read > 0 => return Ok(read),
                 Err(error) => return Err(error),
             }
             // A record may carry no data, such as a session ticket or a key update. So a short
             // socket read ends this loop only after some data was read.
-            if self.is_peer_closed || read > 0 && !self.may_have_more {
+            if self.is_peer_closed || read > 0 && !self.socket_may_have_more {
                 return Ok(read);
             }
             // A server that keeps sending such records must not block the IO thread.
@@ -115,7 +115,7 @@ impl Stream {
             }
             match self.receive() {
                 Ok(true) => {}
-                // The stream ended without `close_notify`, as servers up to 3.8 end it.
+                // The stream ended without `close_notify`. Servers up to 3.8 do not send it.
                 Ok(false) => return Ok(read),
                 Err(_) if read > 0 => return Ok(read),
                 Err(error) => return Err(error),
@@ -125,8 +125,8 @@ impl Stream {
 
     /// Sends bytes, and adds the number of accepted bytes to `taken`. The server may have received
     /// these bytes even if this returns an error. Some accepted bytes may remain buffered; see
-    /// [`has_unflushed`](Self::has_unflushed). Like a socket, this accepts all bytes unless the socket is
-    /// full.
+    /// [`has_unflushed`](Self::has_unflushed). Like a socket, this accepts all bytes unless the
+    /// socket is full.
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         self.flush()?;
         for chunk in bytes.chunks(WRITE_CHUNK_LEN) {
@@ -152,16 +152,16 @@ impl Stream {
         match self.session.negotiated_cipher_suite() {
             Some(SupportedCipherSuite::Tls12(suite)) => {
                 let limit = suite.common.confidentiality_limit;
-                self.records >= limit - limit / 16
+                self.encrypted_record_count >= limit - limit / 16
             }
             _ => false,
         }
     }
 
-    /// Writes what there is to send, as far as the socket accepts it.
+    /// Writes the buffered records until none is left or the socket is full.
     fn flush(&mut self) -> io::Result<()> {
         while self.has_unflushed() {
-            match self.socket.write(self.outgoing.held()) {
+            match self.socket.write(self.outgoing.queued_bytes()) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(n) => self.outgoing.remove(n),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -174,9 +174,9 @@ impl Stream {
 
     /// Encrypts `bytes`. The next [`flush`](Self::flush) sends them.
     fn encrypt(&mut self, bytes: &[u8]) -> io::Result<()> {
-        // The session encrypts only after it has processed what has arrived.
-        while self.process(&mut [])? != Processed::NeedsInput {}
-        let status = self.session.process_tls_records(self.incoming.held());
+        // rustls encrypts only after it has processed all received records.
+        while self.process(&mut [])? != ProcessOutcome::NeedsInput {}
+        let status = self.session.process_tls_records(self.incoming.queued_bytes());
         let Ok(ConnectionState::WriteTraffic(mut traffic)) = status.state else {
             return Err(ErrorKind::NotConnected.into());
         };
@@ -185,7 +185,7 @@ impl Stream {
             match traffic.encrypt(bytes, self.outgoing.space(room)) {
                 Ok(n) => {
                     self.outgoing.add(n);
-                    self.records += 1 + (bytes.len() / MAX_RECORD_DATA) as u64;
+                    self.encrypted_record_count += 1 + (bytes.len() / MAX_RECORD_DATA) as u64;
                     return Ok(());
                 }
                 Err(EncryptError::InsufficientSize(needed)) => room = needed.required_size,
@@ -203,21 +203,21 @@ impl Stream {
                 read => break read?,
             }
         };
-        self.may_have_more = n == space.len();
+        self.socket_may_have_more = n == space.len();
         self.incoming.add(n);
         Ok(n > 0)
     }
 
     /// Processes the received records, up to the next record with data. Copies that data to `into`.
-    fn process(&mut self, into: &mut [u8]) -> io::Result<Processed> {
+    fn process(&mut self, into: &mut [u8]) -> io::Result<ProcessOutcome> {
         if self.incoming.is_empty() && !self.session.is_handshaking() && self.failure.is_none() {
-            return Ok(Processed::NeedsInput);
+            return Ok(ProcessOutcome::NeedsInput);
         }
         loop {
             if let Some(error) = &self.failure {
                 return Err(io::Error::new(ErrorKind::InvalidData, error.clone()));
             }
-            let status = self.session.process_tls_records(self.incoming.held());
+            let status = self.session.process_tls_records(self.incoming.queued_bytes());
             let discard = status.discard;
             let mut result = None;
             match status.state {
@@ -227,7 +227,7 @@ impl Stream {
                         let (first, rest) = record.payload.split_at(n);
                         into.get_mut(..n).unwrap_or_default().copy_from_slice(first);
                         self.decrypted.push(rest);
-                        result = Some(Processed::Data(n));
+                        result = Some(ProcessOutcome::Data(n));
                     }
                 }
                 Ok(ConnectionState::EncodeTlsData(mut record)) => {
@@ -236,7 +236,7 @@ impl Stream {
                 }
                 Ok(ConnectionState::TransmitTlsData(queued)) => queued.done(),
                 Ok(ConnectionState::PeerClosed) => self.is_peer_closed = true,
-                Ok(_) => result = Some(Processed::NeedsInput),
+                Ok(_) => result = Some(ProcessOutcome::NeedsInput),
                 Err(error) => self.failure = Some(error),
             }
             self.incoming.remove(discard);
@@ -251,7 +251,7 @@ impl Stream {
 
     /// Tells the server why the session has failed, so that its log has the reason too.
     fn send_alert(&mut self) {
-        let status = self.session.process_tls_records(self.incoming.held());
+        let status = self.session.process_tls_records(self.incoming.queued_bytes());
         if let Ok(ConnectionState::EncodeTlsData(mut alert)) = status.state {
             let n = alert.encode(self.outgoing.space(MAX_RECORD_LEN));
             self.outgoing.add(n.unwrap_or_default());
@@ -279,7 +279,7 @@ impl ByteQueue {
         self.start == self.end
     }
 
-    fn held(&mut self) -> &mut [u8] {
+    fn queued_bytes(&mut self) -> &mut [u8] {
         self.bytes.get_mut(self.start..self.end).unwrap_or_default()
     }
 
@@ -312,7 +312,7 @@ impl ByteQueue {
 
     /// Moves bytes to `into`. Returns their number.
     fn pop(&mut self, into: &mut [u8]) -> usize {
-        let n = (&*self.held()).read(into).unwrap_or_default();
+        let n = (&*self.queued_bytes()).read(into).unwrap_or_default();
         self.remove(n);
         n
     }

@@ -18,11 +18,12 @@ use super::status::{FAILURE, Status};
 /// The number of threads in the library.
 static RUNNING_CALLS: AtomicU32 = AtomicU32::new(0);
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
-/// The id of the process that `RUNNING_CALLS` counts for. A forked child does not inherit those threads.
+/// The id of the process whose threads `RUNNING_CALLS` counts. A forked child inherits the count,
+/// but not the threads.
 static COUNTED_PID: AtomicU32 = AtomicU32::new(0);
 
 unsafe extern "C" {
-    /// The functions that it registers run before the finalizers of all shared libraries.
+    /// Registers an exit handler. Such handlers run before the finalizers of all shared libraries.
     safe fn atexit(function: extern "C" fn()) -> c_int;
 }
 
@@ -36,7 +37,8 @@ pub(crate) fn guard_exit() {
 }
 
 /// Some builds of the library use OpenSSL, which frees its memory in its own exit handler. That
-/// handler is registered later than ours, and would run first. So this disables it.
+/// handler is registered later than ours, and would run first. So this function disables OpenSSL's
+/// handler.
 pub(super) fn guard_openssl(library: &Library) {
     type Init = unsafe extern "C" fn(u64, *const c_void) -> c_int;
     const NO_ATEXIT: u64 = 0x0008_0000;
@@ -45,8 +47,8 @@ pub(super) fn guard_openssl(library: &Library) {
         let Ok(init) = library.get::<Init>(b"OPENSSL_init_crypto\0") else { return };
         call(|| {
             init(NO_ATEXIT, null());
-            // In case the application has initialized OpenSSL, and so registered its exit handler,
-            // since `guard_exit`.
+            // The application may have initialized OpenSSL after `guard_exit`. Register our handler
+            // again, so that it runs before OpenSSL's handler.
             atexit(wait_for_calls);
             0
         });
@@ -83,6 +85,6 @@ extern "C" fn wait_for_calls() {
 }
 
 /// How long the exit waits for running calls. A longer call is waiting for a silent KDC. The
-/// library wakes up after whole seconds to try the next KDC, and must not do so just as the exit
-/// continues.
+/// library tries the next KDC after a whole number of seconds. The extra half second keeps the exit
+/// from continuing at just that moment.
 const MAX_EXIT_WAIT: Duration = Duration::from_millis(2_500);

@@ -21,13 +21,14 @@ pub(super) struct Element<'a> {
 pub(super) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Element<'a> {
-    /// Reads the first element. Java too ignores what follows a store, such as a line end.
+    /// Reads the first element. Ignores any bytes after it, such as a line end, as Java does when
+    /// it reads a store.
     pub(super) fn first(bytes: &'a [u8]) -> Result<Self, StoreError> {
         Fields(bytes).field()
     }
 
     /// Reads an element that spans all of `bytes`.
-    pub(super) fn whole(bytes: &'a [u8]) -> Result<Self, StoreError> {
+    pub(super) fn parse_exact(bytes: &'a [u8]) -> Result<Self, StoreError> {
         let first = Self::first(bytes)?;
         if first.encoded.len() == bytes.len() { Ok(first) } else { Err(StoreError::Damaged) }
     }
@@ -86,8 +87,9 @@ impl<'a> Element<'a> {
         Ok(bytes)
     }
 
-    /// Splits a sequence that begins with an object identifier, such as an algorithm.
-    pub(super) fn identified(self) -> Result<(String, Fields<'a>), StoreError> {
+    /// Splits a sequence into its leading object identifier and the remaining fields. An algorithm
+    /// identifier is such a sequence.
+    pub(super) fn split_oid(self) -> Result<(String, Fields<'a>), StoreError> {
         let mut fields = self.sequence()?;
         Ok((fields.field()?.oid()?, fields))
     }
@@ -142,7 +144,7 @@ mod tests {
     #[test]
     fn indefinite_lengths_and_strings_in_parts_are_read() {
         let bytes = b"\x30\x80\x24\x80\x04\x02ab\x04\x01\0\0\0\x24\x03\x04\x01c\x02\x01\x07\0\0";
-        let mut fields = Element::whole(bytes).unwrap().sequence().unwrap();
+        let mut fields = Element::parse_exact(bytes).unwrap().sequence().unwrap();
         assert_eq!(*fields.field().unwrap().octets().unwrap(), b"ab\0");
         assert_eq!(*fields.field().unwrap().octets().unwrap(), b"c");
         assert_eq!(fields.field().unwrap().number().unwrap(), 7);

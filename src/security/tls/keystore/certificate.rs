@@ -50,11 +50,12 @@ impl<'a> Certificate<'a> {
         Ok(Self { encoded, issuer, validity, subject, public_key, extensions })
     }
 
-    /// Returns this certificate and the certificates of its CAs, as far as they are among `all`.
+    /// Returns this certificate and its chain of issuers. The chain ends where `all` lacks the next
+    /// issuer.
     pub(super) fn chain(&self, all: &[Self]) -> Vec<Vec<u8>> {
         let mut chain = vec![self.encoded.to_vec()];
         let mut last = self;
-        while last.issuer != last.subject.encoded && chain.len() < MAX_CHAIN {
+        while last.issuer != last.subject.encoded && chain.len() < MAX_CHAIN_LEN {
             let Some(next) = all.iter().find(|other| other.may_have_issued(last)) else { break };
             if chain.iter().any(|known| known == next.encoded) {
                 break;
@@ -68,9 +69,10 @@ impl<'a> Certificate<'a> {
     /// Compares the key ids as well as the names, because a CA with a new key may have kept its
     /// name.
     fn may_have_issued(&self, other: &Self) -> bool {
-        let own = || Element::whole(self.extension(SUBJECT_KEY_ID)?).ok();
+        let own = || Element::parse_exact(self.extension(SUBJECT_KEY_ID)?).ok();
         let wanted = || {
-            let id = Element::whole(other.extension(AUTHORITY_KEY_ID)?).and_then(Element::inner);
+            let id =
+                Element::parse_exact(other.extension(AUTHORITY_KEY_ID)?).and_then(Element::inner);
             id.ok().filter(|id| id.is_tagged(0))
         };
         self.subject.encoded == other.issuer
@@ -92,7 +94,7 @@ impl<'a> Certificate<'a> {
 
     pub(super) fn is_for_clients(&self) -> bool {
         self.extension(EXTENDED_KEY_USAGE).is_none_or(|usages| {
-            let usages = Element::whole(usages).and_then(Element::sequence);
+            let usages = Element::parse_exact(usages).and_then(Element::sequence);
             usages
                 .into_iter()
                 .flatten()
@@ -138,8 +140,8 @@ pub(crate) fn has_common_name(
         && matches!(own.common_name(), Ok(Some(found)) if found.eq_ignore_ascii_case(name))
 }
 
-/// Adds the certificate's public key to an EC key that lacks it. Java leaves it out, and *ring*
-/// requires it. *ring* then checks that it belongs to the private key.
+/// Adds the certificate's public key to an EC key that lacks it. Java omits the public key, but
+/// *ring* requires it. *ring* then checks that the two keys match.
 pub(crate) fn with_public_key(mut entry: KeyEntry) -> KeyEntry {
     let PrivateKeyDer::Pkcs8(key) = &entry.key else { return entry };
     let Some(own) = entry.chain.first() else { return entry };
@@ -155,13 +157,13 @@ pub(crate) fn with_public_key(mut entry: KeyEntry) -> KeyEntry {
 ///
 /// Source: RFC 5915, `ECPrivateKey`.
 fn add_public_key(key: &[u8], certificate: &[u8]) -> Result<Option<SecretBytes>, StoreError> {
-    let mut outer = Element::whole(key)?.sequence()?;
+    let mut outer = Element::parse_exact(key)?.sequence()?;
     let version = outer.field()?;
     let algorithm = outer.field()?;
-    if algorithm.identified()?.0 != "1.2.840.10045.2.1" {
+    if algorithm.split_oid()?.0 != "1.2.840.10045.2.1" {
         return Ok(None);
     }
-    let inner = Element::whole(outer.field()?.content)?;
+    let inner = Element::parse_exact(outer.field()?.content)?;
     if inner.sequence()?.flatten().any(|field| field.is_tagged(1)) {
         return Ok(None);
     }
@@ -177,8 +179,8 @@ fn add_public_key(key: &[u8], certificate: &[u8]) -> Result<Option<SecretBytes>,
     encode(Tag::Sequence, &[version.encoded, algorithm.encoded, &inner]).map(Some)
 }
 
-/// Java's servers accept no longer chain.
-const MAX_CHAIN: usize = 10;
+/// The maximum number of certificates in a chain that Java's servers accept.
+const MAX_CHAIN_LEN: usize = 10;
 
 // Object identifiers, compared in encoded form, because `der` cannot decode the long identifiers of
 // some other extensions.

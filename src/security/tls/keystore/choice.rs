@@ -18,13 +18,13 @@ pub(crate) fn resolver(
     if others.is_empty() {
         return Arc::new(SingleCertAndKey::from(first));
     }
-    Arc::new(Keys(iter::once(first).chain(others).map(Arc::new).collect()))
+    Arc::new(BestKeyResolver(iter::once(first).chain(others).map(Arc::new).collect()))
 }
 
 #[derive(Debug)]
-struct Keys(Vec<Arc<CertifiedKey>>);
+struct BestKeyResolver(Vec<Arc<CertifiedKey>>);
 
-impl ResolvesClientCert for Keys {
+impl ResolvesClientCert for BestKeyResolver {
     /// If no key fits, the server still gets a certificate, so that it reports why it refuses the
     /// client.
     fn resolve(&self, cas: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {

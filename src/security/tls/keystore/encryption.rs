@@ -23,8 +23,8 @@ use super::error::{MAX_ITERATIONS, StoreError};
 use super::store::SecretBytes;
 use crate::secret::Secret;
 
-/// The key derivation iterations that a file may still ask for. Without a limit, a damaged count
-/// could take hours.
+/// The number of key derivation iterations that a file may still ask for. Without a limit, a
+/// damaged count could take hours.
 pub(super) struct IterationBudget(u32);
 
 impl IterationBudget {
@@ -33,19 +33,19 @@ impl IterationBudget {
     }
 
     fn spend(&mut self, count: u64) -> Result<NonZeroU32, StoreError> {
-        let count = u32::try_from(count).map_err(|_| StoreError::Iterations)?;
-        self.0 = self.0.checked_sub(count).ok_or(StoreError::Iterations)?;
+        let count = u32::try_from(count).map_err(|_| StoreError::TooManyIterations)?;
+        self.0 = self.0.checked_sub(count).ok_or(StoreError::TooManyIterations)?;
         NonZeroU32::new(count).ok_or(StoreError::Damaged)
     }
 }
 
 /// Decrypts an `EncryptedPrivateKeyInfo`.
-pub(super) fn pkcs8(
+pub(super) fn decrypt_pkcs8(
     bytes: &[u8],
     password: &Secret,
     budget: &mut IterationBudget,
 ) -> Result<SecretBytes, StoreError> {
-    let mut fields = Element::whole(bytes)?.sequence()?;
+    let mut fields = Element::parse_exact(bytes)?.sequence()?;
     let algorithm = fields.field()?;
     let encrypted = fields.field()?.octets()?;
     decrypt(algorithm, encrypted, password, budget)
@@ -57,10 +57,12 @@ pub(super) fn decrypt(
     password: &Secret,
     budget: &mut IterationBudget,
 ) -> Result<SecretBytes, StoreError> {
-    let (scheme, mut rest) = algorithm.identified()?;
+    let (scheme, mut rest) = algorithm.split_oid()?;
     let cipher = match scheme.as_str() {
-        "1.2.840.113549.1.5.13" => return pbes2(rest.field()?.sequence()?, data, password, budget),
-        "1.3.6.1.4.1.42.2.17.1.1" => return jks(&data, password),
+        "1.2.840.113549.1.5.13" => {
+            return decrypt_pbes2(rest.field()?.sequence()?, data, password, budget);
+        }
+        "1.3.6.1.4.1.42.2.17.1.1" => return decrypt_jks(&data, password),
         "1.2.840.113549.1.5.3" => Cipher::Des,
         "1.2.840.113549.1.12.1.3" => Cipher::TripleDes,
         "1.2.840.113549.1.12.1.5" => Cipher::Rc2(16),
@@ -82,7 +84,10 @@ pub(super) fn decrypt(
 }
 
 /// Decrypts what follows `DEK-Info:`: the cipher, a comma, the IV in hex, and the key in base64.
-pub(super) fn traditional(text: &str, password: &Secret) -> Result<SecretBytes, StoreError> {
+pub(super) fn decrypt_traditional_pem(
+    text: &str,
+    password: &Secret,
+) -> Result<SecretBytes, StoreError> {
     let (name, rest) = text.split_once(',').ok_or(StoreError::Damaged)?;
     let (cipher, iv_len) = match name {
         "AES-128-CBC" => (Cipher::Aes128, 16),
@@ -111,7 +116,7 @@ pub(super) fn verify_mac(
 ) -> Result<(), StoreError> {
     let mut fields = mac.sequence()?;
     let mut result = fields.field()?.sequence()?;
-    let algorithm = match result.field()?.identified()?.0.as_str() {
+    let algorithm = match result.field()?.split_oid()?.0.as_str() {
         "1.3.14.3.2.26" => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
         "2.16.840.1.101.3.4.2.1" => hmac::HMAC_SHA256,
         "2.16.840.1.101.3.4.2.2" => hmac::HMAC_SHA384,
@@ -123,20 +128,20 @@ pub(super) fn verify_mac(
     let hash = algorithm.digest_algorithm();
     let key = pkcs12_key(hash, password, salt, count, PURPOSE_MAC, hash.output_len());
     hmac::verify(&hmac::Key::new(algorithm, &key), data, result.field()?.content)
-        .map_err(|_| StoreError::Password)
+        .map_err(|_| StoreError::WrongPassword)
 }
 
-fn pbes2(
+fn decrypt_pbes2(
     mut parameters: Fields<'_>,
     data: SecretBytes,
     password: &Secret,
     budget: &mut IterationBudget,
 ) -> Result<SecretBytes, StoreError> {
-    let mut derivation = match parameters.field()?.identified()? {
+    let mut derivation = match parameters.field()?.split_oid()? {
         (kind, mut rest) if kind == "1.2.840.113549.1.5.12" => rest.field()?.sequence()?,
         (kind, _) => return Err(StoreError::Unsupported(format!("the key derivation {kind}"))),
     };
-    let (kind, mut iv) = parameters.field()?.identified()?;
+    let (kind, mut iv) = parameters.field()?.split_oid()?;
     let cipher = match kind.as_str() {
         "2.16.840.1.101.3.4.1.2" => Cipher::Aes128,
         "2.16.840.1.101.3.4.1.22" => Cipher::Aes192,
@@ -147,7 +152,7 @@ fn pbes2(
     let salt = derivation.field()?.content;
     let count = budget.spend(derivation.field()?.number()?)?;
     let _key_len = derivation.optional(|field| field.tag() == Tag::Integer)?;
-    let hash = derivation.next().map(|hash| hash?.identified()).transpose()?;
+    let hash = derivation.next().map(|hash| hash?.split_oid()).transpose()?;
     let hash = match hash.as_ref().map(|(hash, _)| hash.as_str()) {
         None | Some("1.2.840.113549.2.7") => pbkdf2::PBKDF2_HMAC_SHA1,
         Some("1.2.840.113549.2.9") => pbkdf2::PBKDF2_HMAC_SHA256,
@@ -161,8 +166,9 @@ fn pbes2(
 }
 
 /// `data` is a salt, the encrypted key, and a checksum.
-fn jks(data: &[u8], password: &Secret) -> Result<SecretBytes, StoreError> {
-    // Each block hashes the password. An RSA key of 16,384 bits has 10 KiB.
+fn decrypt_jks(data: &[u8], password: &Secret) -> Result<SecretBytes, StoreError> {
+    // Limit the work, because the password is hashed again for each block. Even an RSA key of
+    // 16,384 bits has only 10 KiB.
     if data.len() > 32 << 10 {
         return Err(StoreError::Damaged);
     }
@@ -175,7 +181,7 @@ fn jks(data: &[u8], password: &Secret) -> Result<SecretBytes, StoreError> {
         *stream = sha1(&[&password, &*stream]);
         block.iter_mut().zip(stream.iter()).for_each(|(byte, mask)| *byte ^= mask);
     }
-    if sha1(&[&password, &plain]) == *checksum { Ok(plain) } else { Err(StoreError::Password) }
+    if sha1(&[&password, &plain]) == *checksum { Ok(plain) } else { Err(StoreError::WrongPassword) }
 }
 
 // The purposes of a PKCS12 key derivation.
@@ -227,7 +233,7 @@ enum Cipher {
     Aes192,
     Aes256,
     Des,
-    /// With the length of the key in bytes.
+    /// RC2, with its key length in bytes.
     Rc2(usize),
     TripleDes,
 }
@@ -245,17 +251,17 @@ impl Cipher {
 
     fn decrypt(self, key: &[u8], iv: &[u8], data: SecretBytes) -> Result<SecretBytes, StoreError> {
         match self {
-            Self::Aes128 => cbc::<aes::Aes128>(key, iv, data),
-            Self::Aes192 => cbc::<aes::Aes192>(key, iv, data),
-            Self::Aes256 => cbc::<aes::Aes256>(key, iv, data),
-            Self::Des => cbc::<des::Des>(key, iv, data),
-            Self::Rc2(_) => cbc::<rc2::Rc2>(key, iv, data),
-            Self::TripleDes => cbc::<des::TdesEde3>(key, iv, data),
+            Self::Aes128 => decrypt_cbc::<aes::Aes128>(key, iv, data),
+            Self::Aes192 => decrypt_cbc::<aes::Aes192>(key, iv, data),
+            Self::Aes256 => decrypt_cbc::<aes::Aes256>(key, iv, data),
+            Self::Des => decrypt_cbc::<des::Des>(key, iv, data),
+            Self::Rc2(_) => decrypt_cbc::<rc2::Rc2>(key, iv, data),
+            Self::TripleDes => decrypt_cbc::<des::TdesEde3>(key, iv, data),
         }
     }
 }
 
-fn cbc<C: BlockCipherDecrypt + KeyInit>(
+fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
     key: &[u8],
     iv: &[u8],
     mut data: SecretBytes,
@@ -265,7 +271,7 @@ fn cbc<C: BlockCipherDecrypt + KeyInit>(
     if data.len() % iv.len() != 0 {
         return Err(StoreError::Damaged);
     }
-    let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| StoreError::Password)?.len();
+    let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| StoreError::WrongPassword)?.len();
     data.truncate(len);
     Ok(data)
 }
@@ -304,8 +310,8 @@ mod tests {
     fn counts_of_one_file_share_the_limit() {
         let mut budget = IterationBudget::new();
         assert!(matches!(budget.spend(0), Err(StoreError::Damaged)));
-        assert!(matches!(budget.spend(1 << 32), Err(StoreError::Iterations)));
+        assert!(matches!(budget.spend(1 << 32), Err(StoreError::TooManyIterations)));
         assert!(budget.spend(3_000_000).is_ok() && budget.spend(2_000_000).is_ok());
-        assert!(matches!(budget.spend(1), Err(StoreError::Iterations)));
+        assert!(matches!(budget.spend(1), Err(StoreError::TooManyIterations)));
     }
 }

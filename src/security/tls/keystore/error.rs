@@ -6,11 +6,11 @@ pub(super) enum StoreError {
     #[error("the file is damaged or cut off")]
     Damaged,
     #[error("the file asks for more than {MAX_ITERATIONS} iterations in all")]
-    Iterations,
+    TooManyIterations,
     #[error("the store has more than {MAX_KEYS} keys")]
-    Keys,
+    TooManyKeys,
     #[error("the password is wrong, or the file is damaged")]
-    Password,
+    WrongPassword,
     #[error("{0} is not supported; write the file again with AES-256-CBC, PBKDF2 and SHA-256")]
     Unsupported(String),
 }
@@ -24,6 +24,6 @@ impl From<der::Error> for StoreError {
 /// The maximum number of keys in a store. Each key costs a decryption and a search for its chain.
 pub(super) const MAX_KEYS: usize = 100;
 
-/// The limit for the iterations of all key derivations in one file. Java has this limit for each
-/// single derivation. `keytool` uses 10,000 to 100,000.
+/// The limit for the iterations of all key derivations in one file. Java applies the same limit to
+/// each derivation separately. `keytool` uses 10,000 to 100,000.
 pub(super) const MAX_ITERATIONS: u32 = 5_000_000;

@@ -1,4 +1,4 @@
-//! The layout of a JKS store. Numbers are big-endian, and texts have a length of two bytes.
+//! The layout of a JKS store. Numbers are big-endian, and each text starts with a two-byte length.
 //!
 //! ```text
 //! store        magic, version, count, entries, SHA-1 of the password and of all that precedes
@@ -17,11 +17,11 @@ use crate::secret::Secret;
 pub(super) fn read(
     bytes: &[u8],
     password: &Secret,
-    verifies: bool,
+    verifies_checksum: bool,
 ) -> Result<KeyStore, StoreError> {
-    let mut input = Input { rest: bytes, has_types: false };
+    let mut input = JksReader { rest: bytes, has_certificate_types: false };
     let _magic = input.number()?;
-    input.has_types = match input.number()? {
+    input.has_certificate_types = match input.number()? {
         1 => false,
         2 => true,
         _ => return Err(StoreError::Damaged),
@@ -32,7 +32,7 @@ pub(super) fn read(
         let alias = input.text()?;
         let _date = input.take(8)?;
         match kind {
-            1 if store.keys.len() == MAX_KEYS => return Err(StoreError::Keys),
+            1 if store.keys.len() == MAX_KEYS => return Err(StoreError::TooManyKeys),
             1 => {
                 let bytes = input.bytes()?.to_vec().into();
                 let chain = (0..input.number()?).map(|_| input.certificate());
@@ -45,20 +45,20 @@ pub(super) fn read(
     }
     let covered = bytes.get(..bytes.len() - input.rest.len()).unwrap_or_default();
     let checksum = input.take(20)?;
-    if verifies && sha1(&[&utf16(password), b"Mighty Aphrodite", covered]) != checksum {
-        return Err(StoreError::Password);
+    if verifies_checksum && sha1(&[&utf16(password), b"Mighty Aphrodite", covered]) != checksum {
+        return Err(StoreError::WrongPassword);
     }
     Ok(store)
 }
 
-struct Input<'a> {
+struct JksReader<'a> {
     rest: &'a [u8],
-    has_types: bool,
+    has_certificate_types: bool,
 }
 
-impl<'a> Input<'a> {
+impl<'a> JksReader<'a> {
     fn certificate(&mut self) -> Result<Vec<u8>, StoreError> {
-        if self.has_types {
+        if self.has_certificate_types {
             self.text()?;
         }
         Ok(self.bytes()?.to_vec())

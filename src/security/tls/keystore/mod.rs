@@ -51,7 +51,8 @@ pub(super) fn authorities(
     Ok(trusted.into_iter().map(Into::into).collect())
 }
 
-/// Returns the keys of the store in the file `name`, or for each unreadable key the reason.
+/// Returns one result per key in the store: the key, or the reason why it cannot be read. `name` is
+/// the file's name, for messages.
 pub(super) fn entries(
     format: StoreFormat,
     bytes: &[u8],
@@ -74,7 +75,7 @@ pub(super) fn entries(
         let key = if chain.is_empty() {
             Err("the private key has no certificate".into())
         } else if is_encrypted {
-            passwords.decrypt(|password| encryption::pkcs8(&bytes, password, &mut budget))
+            passwords.decrypt(|password| encryption::decrypt_pkcs8(&bytes, password, &mut budget))
         } else {
             private_key(bytes).map_err(|error| error.to_string())
         };
@@ -93,13 +94,13 @@ pub(super) fn pem_key(
     let mut budget = IterationBudget::new();
     Passwords::read(key_selector)?.decrypt(|password| {
         match body.strip_prefix("Proc-Type:4,ENCRYPTEDDEK-Info:") {
-            Some(rest) => encryption::traditional(rest, password),
-            None => encryption::pkcs8(&base64(body)?, password, &mut budget),
+            Some(rest) => encryption::decrypt_traditional_pem(rest, password),
+            None => encryption::decrypt_pkcs8(&base64(body)?, password, &mut budget),
         }
     })
 }
 
-/// Reads a store. Its checksum is verified if there is a password, or with `always_verifies`.
+/// Reads a store. Verifies its checksum if there is a password, or if `always_verifies` is true.
 fn open(
     format: StoreFormat,
     bytes: &[u8],
@@ -107,13 +108,13 @@ fn open(
     always_verifies: bool,
     budget: &mut IterationBudget,
 ) -> Result<KeyStore, String> {
-    let verifies = always_verifies || !password.expose().is_empty();
+    let verifies_checksum = always_verifies || !password.expose().is_empty();
     let store = match format {
-        StoreFormat::Jks => jks::read(bytes, password, verifies),
-        StoreFormat::Pkcs12 => pkcs12::read(bytes, password, verifies, budget),
+        StoreFormat::Jks => jks::read(bytes, password, verifies_checksum),
+        StoreFormat::Pkcs12 => pkcs12::read(bytes, password, verifies_checksum, budget),
     };
     store.map_err(|error| match error {
-        StoreError::Password if password.expose().is_empty() => {
+        StoreError::WrongPassword if password.expose().is_empty() => {
             "the store is protected, and no password is given".into()
         }
         error => error.to_string(),
@@ -137,28 +138,30 @@ impl Passwords {
         &self,
         mut with: impl FnMut(&Secret) -> Result<SecretBytes, StoreError>,
     ) -> Result<PrivateKeyDer<'static>, String> {
-        // One of 256 wrong passwords leaves valid padding.
-        let mut attempt = |password| private_key(with(password)?).map_err(|_| StoreError::Password);
+        // One in 256 wrong passwords yields valid padding, so a parse error also means a wrong
+        // password.
+        let mut attempt =
+            |password| private_key(with(password)?).map_err(|_| StoreError::WrongPassword);
         let has_key_password = !self.key.expose().is_empty();
         let key = if has_key_password {
             match attempt(&self.key) {
-                Err(StoreError::Password) => attempt(&self.store),
+                Err(StoreError::WrongPassword) => attempt(&self.store),
                 key => key,
             }
         } else {
             attempt(&self.store)
         };
         key.map_err(|error| match error {
-            StoreError::Password if !has_key_password && self.store.expose().is_empty() => {
+            StoreError::WrongPassword if !has_key_password && self.store.expose().is_empty() => {
                 "the private key is encrypted, and no password is given".into()
             }
-            StoreError::Password => "the password of the private key is wrong".into(),
+            StoreError::WrongPassword => "the password of the private key is wrong".into(),
             error => error.to_string(),
         })
     }
 }
 
 fn private_key(mut bytes: SecretBytes) -> Result<PrivateKeyDer<'static>, StoreError> {
-    asn1::Element::whole(&bytes)?.sequence()?;
+    asn1::Element::parse_exact(&bytes)?.sequence()?;
     PrivateKeyDer::try_from(mem::take(&mut *bytes)).map_err(|_| StoreError::Damaged)
 }

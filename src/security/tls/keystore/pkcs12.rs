@@ -1,7 +1,7 @@
 //! The layout of a PKCS12 store.
 //!
-//! A store is a list of parts with a MAC. Each part, plain or encrypted, is a list of bags. A bag has
-//! one key or one certificate, and attributes that say which belong together.
+//! A store is a list of parts with a MAC. Each part, plain or encrypted, is a list of bags. A bag
+//! has one key or one certificate, and attributes that say which belong together.
 //!
 //! Source: RFC 7292, and `sun.security.pkcs12.PKCS12KeyStore` of OpenJDK.
 
@@ -15,23 +15,23 @@ use crate::secret::Secret;
 pub(super) fn read(
     bytes: &[u8],
     password: &Secret,
-    verifies: bool,
+    verifies_checksum: bool,
     budget: &mut IterationBudget,
 ) -> Result<KeyStore, StoreError> {
     let mut fields = Element::first(bytes)?.sequence()?;
     let _version = fields.field()?;
-    let parts = match fields.field()?.identified()? {
+    let parts = match fields.field()?.split_oid()? {
         (kind, mut content) if kind == DATA => content.field()?.inner()?.octets()?,
         (kind, _) => return Err(StoreError::Unsupported(format!("the content type {kind}"))),
     };
     if let Some(mac) = fields.next().transpose()? {
-        if verifies {
+        if verifies_checksum {
             encryption::verify_mac(mac, &parts, password, budget)?;
         }
     }
     let mut bags = Bags::default();
-    for part in Element::whole(&parts)?.sequence()? {
-        let (kind, mut content) = part?.identified()?;
+    for part in Element::parse_exact(&parts)?.sequence()? {
+        let (kind, mut content) = part?.split_oid()?;
         let content = content.field()?.inner()?;
         match kind.as_str() {
             DATA => bags.add_all(&content.octets()?)?,
@@ -49,12 +49,15 @@ fn decrypt(
 ) -> Result<SecretBytes, StoreError> {
     let mut fields = part.sequence()?;
     let _version = fields.field()?;
-    let (_, mut fields) = fields.field()?.identified()?;
+    let (_, mut fields) = fields.field()?.split_oid()?;
     let algorithm = fields.field()?;
     let encrypted = fields.field()?.octets()?;
     let plain = encryption::decrypt(algorithm, encrypted, password, budget)?;
-    // One of 256 wrong passwords leaves valid padding.
-    Element::whole(&plain).and_then(Element::sequence).map_err(|_| StoreError::Password)?;
+    // One in 256 wrong passwords yields valid padding, so a parse error also means a wrong
+    // password.
+    Element::parse_exact(&plain)
+        .and_then(Element::sequence)
+        .map_err(|_| StoreError::WrongPassword)?;
     Ok(plain)
 }
 
@@ -75,18 +78,20 @@ struct Bag {
 
 impl Bags {
     fn add_all(&mut self, part: &[u8]) -> Result<(), StoreError> {
-        for bag in Element::whole(part)?.sequence()? {
-            let (kind, mut fields) = bag?.identified()?;
+        for bag in Element::parse_exact(part)?.sequence()? {
+            let (kind, mut fields) = bag?.split_oid()?;
             let value = fields.field()?.inner()?;
             let attributes = fields.next().transpose()?;
             match kind.as_str() {
-                KEY | ENCRYPTED_KEY if self.keys.len() == MAX_KEYS => return Err(StoreError::Keys),
+                KEY | ENCRYPTED_KEY if self.keys.len() == MAX_KEYS => {
+                    return Err(StoreError::TooManyKeys);
+                }
                 KEY | ENCRYPTED_KEY => {
                     let bag = Bag::new(value.encoded.to_vec().into(), attributes)?;
                     self.keys.push((bag, kind == ENCRYPTED_KEY));
                 }
                 CERTIFICATE => {
-                    let bytes = value.identified()?.1.field()?.inner()?.octets()?;
+                    let bytes = value.split_oid()?.1.field()?.inner()?.octets()?;
                     self.certificates.push(Bag::new(bytes, attributes)?);
                 }
                 // Other bags, such as secret keys, are skipped.
@@ -97,8 +102,8 @@ impl Bags {
     }
 
     fn into_store(self) -> Result<KeyStore, StoreError> {
-        // OpenSSL marks no certificate as trusted. In a store without a key, the certificates can
-        // have no other purpose.
+        // OpenSSL marks no certificate as trusted. If such a store has no key, its certificates can
+        // only be meant as CAs, so trust them all.
         let takes_all = self.keys.is_empty() && !self.certificates.iter().any(|bag| bag.is_trusted);
         let trusted = self.certificates.iter().filter(|bag| bag.is_trusted || takes_all);
         let mut store =
@@ -123,7 +128,7 @@ impl Bag {
     fn new(bytes: SecretBytes, attributes: Option<Element<'_>>) -> Result<Self, StoreError> {
         let mut bag = Self { bytes, ..Self::default() };
         for attribute in attributes.map(Element::fields).transpose()?.into_iter().flatten() {
-            let (kind, mut values) = attribute?.identified()?;
+            let (kind, mut values) = attribute?.split_oid()?;
             match kind.as_str() {
                 FRIENDLY_NAME => {
                     let pairs = values.field()?.inner()?.content.chunks_exact(2);

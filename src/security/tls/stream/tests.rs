@@ -165,7 +165,7 @@ fn full_socket_takes_only_a_part_and_a_closed_one_fails() {
     let mut taken = 0;
     client.write(&bytes, &mut taken).unwrap();
     assert!(client.has_unflushed() && taken < bytes.len());
-    assert!(client.records >= (taken / MAX_RECORD_DATA) as u64);
+    assert!(client.encrypted_record_count >= (taken / MAX_RECORD_DATA) as u64);
     client.socket.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(client.write(&[], &mut 0).unwrap_err().kind(), ErrorKind::BrokenPipe);
     let transport = Transport::Tls(Box::new(client));

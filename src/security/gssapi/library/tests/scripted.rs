@@ -58,7 +58,7 @@ unsafe fn hand_out(handle: *mut GssHandle) -> Status {
 
 unsafe fn fill(buffer: *mut GssBuffer, bytes: &[u8]) -> Status {
     UNRELEASED.set(UNRELEASED.get() + 1);
-    unsafe { *buffer = borrowed(Box::leak(bytes.into())) };
+    unsafe { *buffer = borrowed_buffer(Box::leak(bytes.into())) };
     0
 }
 
