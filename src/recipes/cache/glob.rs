@@ -65,10 +65,10 @@ use crate::recipes::common::waitable::Waitable;
 /// # What it does not promise
 /// * To report every change: the servers keep no history. Two writes in quick succession may be
 ///   reported as one, with the later transaction.
-/// * Fairness. A node that is always written again before the caller gets to its transaction is not
-///   reported until the writes pause, while other nodes are. So a slow caller should collect all
-///   news with [`try_wait`](Self::try_wait) before it works on them. For nodes that are written
-///   faster than they can be read, use a [`Cache`](super::Cache).
+/// * Fairness. If a node is always written again before the caller reaches its last write, that
+///   node is not reported until the writes pause. Other nodes are still reported. So a slow caller
+///   should collect all news with [`try_wait`](Self::try_wait) before it works on them. For nodes
+///   that are written faster than they can be read, use a [`Cache`](super::Cache).
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows. If the node before the first wildcard does not exist at the start, not even
 ///   `Unclear` is reported.
@@ -115,8 +115,8 @@ impl Glob {
     }
 
     /// Like [`open`](Self::open), but returns at once, even while no server can be reached. The
-    /// nodes are read in the background. The `Glob` counts as open from then on, and reports
-    /// nothing before.
+    /// nodes are read in the background. The `Glob` counts as open once they have been read, and
+    /// reports nothing before that.
     ///
     /// Without permission to read the node before the first wildcard, it logs a warning, and tries
     /// again every 2 s.
@@ -145,8 +145,8 @@ impl Glob {
         Ok(Self { target, tree, pattern: pattern.into(), _task: task })
     }
 
-    /// Whether the client is connected and has read every change announced so far; see
-    /// [`Cache::is_fresh`](super::Cache::is_fresh).
+    /// Whether the client is connected and has read every change that a watch event has reported;
+    /// see [`Cache::is_fresh`](super::Cache::is_fresh).
     pub fn is_fresh(&self) -> bool {
         self.tree.is_fresh(&self.target.client)
     }
@@ -194,7 +194,7 @@ impl Glob {
     /// * [`Error::Timeout`] if the server was asked and did not reply.
     pub fn try_wait(&self, from: i64) -> Result<Option<GlobNews>> {
         if self.is_ahead_of_servers(from) {
-            let check = |call: &Call<'_>| self.restart_if_lost(from, call);
+            let check = |call: &Call<'_>| self.restart_news_if_lost(from, call);
             if let Some(news) = self.target.run(self.target.deadline(), "try_wait", check)? {
                 return Ok(Some(news));
             }
@@ -214,7 +214,7 @@ impl Glob {
             loop {
                 let checked = connection();
                 if self.is_ahead_of_servers(from) {
-                    if let Some(news) = self.restart_if_lost(from, call)? {
+                    if let Some(news) = self.restart_news_if_lost(from, call)? {
                         return Ok(news);
                     }
                 }
@@ -236,11 +236,16 @@ impl Glob {
         client.state().is_connected() && zxid > self.zxid().max(client.last_zxid())
     }
 
-    /// Asks the servers whether they have reached `from`. If not, the caller has to begin again.
-    fn restart_if_lost(&self, from: i64, call: &Call<'_>) -> Result<Option<GlobNews>> {
+    /// Asks the servers whether they have reached `from`. If they have, returns `None`. If not,
+    /// returns the news that tells the caller to start again.
+    fn restart_news_if_lost(&self, from: i64, call: &Call<'_>) -> Result<Option<GlobNews>> {
         call.sync_if_possible(&self.target.client)?;
         let is_lost = latest_zxid(&self.target.client).is_some_and(|zxid| zxid < from);
-        Ok(if is_lost { self.tree.lock().history.as_ref().map(History::restart) } else { None })
+        Ok(if is_lost {
+            self.tree.lock().history.as_ref().map(History::restart_news)
+        } else {
+            None
+        })
     }
 }
 

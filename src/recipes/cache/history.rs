@@ -22,8 +22,8 @@ use crate::recipes::cache::nodes::NodeStore;
 use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
-/// Changes that a [`Glob`](crate::recipes::Glob) reports together: those of one transaction, or
-/// deletions and changes that were found late.
+/// Changes that a [`Glob`](crate::recipes::Glob) reports together. They are either the changes of
+/// one transaction, or a mix of deletions and changes that were found late.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GlobNews {
@@ -32,8 +32,9 @@ pub struct GlobNews {
     ///
     /// For deletions, it is the number that was passed to this call, because the servers do not
     /// report when a node was deleted. The same holds for changes that were found late. For a node
-    /// that is written all the time, it may be older than the returned data. Then that data is
-    /// reported again. It is 0 if the servers have lost transactions; see [`GlobChange::Unclear`].
+    /// that is written all the time, the zxid may be older than the returned data. Then that data
+    /// is reported again. The zxid is 0 if the servers have lost transactions; see
+    /// [`GlobChange::Unclear`].
     pub zxid: i64,
     /// The changes, at least one.
     pub changes: Vec<GlobChange>,
@@ -66,7 +67,7 @@ pub enum GlobChange {
         stat: Stat,
     },
     /// Some nodes below this one may have been deleted: children changed while no `Glob` was open.
-    /// Or it is the root, which was deleted while the `Glob` first read the nodes, or below which
+    /// The root is also reported if it was deleted while the `Glob` first read the nodes, or if
     /// more than 10,000 deletions were waiting for a caller. Compare the nodes that you know with
     /// those that exist. New nodes are reported separately.
     ///
@@ -84,21 +85,21 @@ pub(crate) struct History {
     root: Arc<str>,
     /// The matching nodes, by the last transaction that set their data. One transaction may have
     /// set several.
-    by_mzxid: BTreeSet<(i64, Arc<str>)>,
+    paths_by_mzxid: BTreeSet<(i64, Arc<str>)>,
     /// The deletions that have not been reported: at most [`MAX_PENDING_DELETIONS`].
     pending_deletions: BTreeMap<Arc<str>, Stat>,
     /// Whether there were further deletions, whose paths are forgotten or were never known.
     has_unknown_deletions: bool,
-    /// The changes of settled transactions that have not been reported, and whether the node is
-    /// new.
+    /// The unreported changes that were found after their transaction was settled, by path. The
+    /// value is `true` if the node is new.
     late_changes: BTreeMap<Arc<str>, bool>,
-    /// The servers have lost transactions that were known here, and this is not reported yet.
+    /// Whether the servers have lost settled transactions, and no caller has been told yet.
     has_lost_transactions: bool,
     /// The pzxid, the path and the czxid of each parent of matching nodes, as it was first read.
-    initial_lists: BTreeSet<(i64, Arc<str>, i64)>,
-    /// Maps each zxid that was returned to the zxid at which its caller began with this `Glob`. It
-    /// is needed only until all initial lists are reported.
-    origins: BTreeMap<i64, i64>,
+    initial_child_lists: BTreeSet<(i64, Arc<str>, i64)>,
+    /// For each zxid that a caller got, the zxid that this caller first passed to this `Glob`. The
+    /// map is needed only until all initial lists are reported.
+    start_zxids: BTreeMap<i64, i64>,
     /// Whether every node was read once.
     is_filled: bool,
     /// The highest transaction that is settled in this session.
@@ -115,13 +116,13 @@ impl History {
         Self {
             pattern,
             root,
-            by_mzxid: BTreeSet::new(),
+            paths_by_mzxid: BTreeSet::new(),
             pending_deletions: BTreeMap::new(),
             has_unknown_deletions: false,
             late_changes: BTreeMap::new(),
             has_lost_transactions: false,
-            initial_lists: BTreeSet::new(),
-            origins: BTreeMap::new(),
+            initial_child_lists: BTreeSet::new(),
+            start_zxids: BTreeMap::new(),
             is_filled: false,
             settled_zxid: 0,
             known_zxid: 0,
@@ -136,9 +137,9 @@ impl History {
         }
         self.pending_deletions.remove(path);
         if let Some(before) = before {
-            self.by_mzxid.remove(&(before.mzxid, path.clone()));
+            self.paths_by_mzxid.remove(&(before.mzxid, path.clone()));
         }
-        self.by_mzxid.insert((stat.mzxid, path.clone()));
+        self.paths_by_mzxid.insert((stat.mzxid, path.clone()));
         if stat.mzxid <= self.known_zxid
             && !before.is_some_and(|before| is_same_data(&before, &stat))
         {
@@ -149,9 +150,9 @@ impl History {
 
     pub(crate) fn remove(&mut self, path: &Arc<str>, before: Stat) {
         self.late_changes.remove(path);
-        if self.by_mzxid.remove(&(before.mzxid, path.clone())) {
+        if self.paths_by_mzxid.remove(&(before.mzxid, path.clone())) {
             self.pending_deletions.insert(path.clone(), before);
-            // Limit the memory, because no caller may ever ask for the deletions.
+            // Limit the memory, in case no caller ever asks for the deletions.
             if self.pending_deletions.len() > MAX_PENDING_DELETIONS {
                 self.pending_deletions.clear();
                 self.has_unknown_deletions = true;
@@ -164,12 +165,12 @@ impl History {
         // If a node is deleted before its first read, only a later list of its parent shows that.
         // Once the root is deleted, there is no such list.
         self.has_unknown_deletions |=
-            !self.is_filled && !self.initial_lists.is_empty() && *path == *self.root;
+            !self.is_filled && !self.initial_child_lists.is_empty() && *path == *self.root;
     }
 
     pub(crate) fn note_listed(&mut self, path: &Arc<str>, stat: &Stat) {
         if !self.is_filled && self.pattern.may_match_below(path) {
-            self.initial_lists.insert((stat.pzxid, path.clone(), stat.czxid));
+            self.initial_child_lists.insert((stat.pzxid, path.clone(), stat.czxid));
         }
     }
 
@@ -178,7 +179,7 @@ impl History {
     }
 
     /// Notes that every node was read in this session, with the changes up to `zxid`.
-    pub(crate) fn complete_up_to(&mut self, zxid: i64) {
+    pub(crate) fn settle_up_to(&mut self, zxid: i64) {
         self.known_zxid = self.known_zxid.max(zxid);
         // Include what earlier sessions have settled, because the nodes with those zxids may be
         // gone.
@@ -196,14 +197,14 @@ impl History {
             self.has_lost_transactions = true;
             self.known_zxid = 0;
             self.saved_change = None;
-            self.initial_lists.clear();
-            self.origins.clear();
+            self.initial_child_lists.clear();
+            self.start_zxids.clear();
             self.late_changes.clear();
         }
     }
 
-    /// Returns the news that makes a caller begin again.
-    pub(crate) fn restart(&self) -> GlobNews {
+    /// Returns the news that tells a caller to start again from zxid 0.
+    pub(crate) fn restart_news(&self) -> GlobNews {
         GlobNews { zxid: 0, changes: vec![GlobChange::Unclear { path: self.root.clone() }] }
     }
 
@@ -215,24 +216,25 @@ impl History {
     /// returns the changes of the next transaction after `from`.
     pub(crate) fn next(&mut self, nodes: &NodeStore, from: i64) -> Option<GlobNews> {
         if take(&mut self.has_lost_transactions) && from > 0 {
-            return Some(self.restart());
+            return Some(self.restart_news());
         }
-        let changes = self.take_out_of_order(nodes, from);
+        let changes = self.take_out_of_order_changes(nodes, from);
         if !changes.is_empty() {
             return Some(GlobNews { zxid: from, changes });
         }
         let news = self.next_transaction(nodes, from)?;
-        // After the last initial list, origins are not needed.
-        if self.initial_lists.last().is_some_and(|last| news.zxid < last.0) {
-            let origin = self.origin(from);
-            let known = self.origins.entry(news.zxid).or_insert(origin);
-            *known = origin.max(*known);
+        // The caller's start zxid is needed only until the caller has passed the last initial list.
+        if self.initial_child_lists.last().is_some_and(|last| news.zxid < last.0) {
+            let start_zxid = self.start_zxid(from);
+            let known = self.start_zxids.entry(news.zxid).or_insert(start_zxid);
+            *known = start_zxid.max(*known);
         }
         Some(news)
     }
 
-    /// Takes out the deletions, and the late changes that a caller at `from` would never get.
-    fn take_out_of_order(&mut self, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
+    /// Removes and returns the deletions, and the late changes up to the zxid `from`. The caller is
+    /// already past those changes, so it would never get them in order.
+    fn take_out_of_order_changes(&mut self, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
         let unclear = if take(&mut self.has_unknown_deletions) {
             Some(GlobChange::Unclear { path: self.root.clone() })
         } else {
@@ -253,10 +255,10 @@ impl History {
 
     fn next_transaction(&mut self, nodes: &NodeStore, from: i64) -> Option<GlobNews> {
         let after = from.saturating_add(1);
-        let origin = self.origin(from);
-        let set = self.by_mzxid.range((after, "".into())..).next().cloned();
-        let lists = self.initial_lists.range((after, "".into(), 0)..);
-        let list = lists.filter(|list| self.is_unclear(list, origin)).map(|list| list.0).next();
+        let start_zxid = self.start_zxid(from);
+        let set = self.paths_by_mzxid.range((after, "".into())..).next().cloned();
+        let lists = self.initial_child_lists.range((after, "".into(), 0)..);
+        let list = lists.filter(|list| self.is_unclear(list, start_zxid)).map(|list| list.0).next();
         let zxid = [set.as_ref().map(|set| set.0), list].into_iter().flatten().min();
         if let Some(zxid) = zxid.filter(|zxid| *zxid <= self.settled_zxid) {
             return Some(GlobNews { zxid, changes: self.changes_of(zxid, nodes, from) });
@@ -278,26 +280,28 @@ impl History {
     }
 
     fn changes_of(&self, zxid: i64, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
-        let set = self.by_mzxid.range((zxid, "".into())..).take_while(|set| set.0 == zxid);
+        let set = self.paths_by_mzxid.range((zxid, "".into())..).take_while(|set| set.0 == zxid);
         let set =
             set.filter_map(|(_, path)| Some(GlobChange::of(path, nodes.get(path)?.data(), from)));
-        let lists =
-            self.initial_lists.range((zxid, "".into(), 0)..).take_while(|list| list.0 == zxid);
-        let origin = self.origin(from);
-        let unclear = lists.filter(|list| self.is_unclear(list, origin));
+        let lists = self
+            .initial_child_lists
+            .range((zxid, "".into(), 0)..)
+            .take_while(|list| list.0 == zxid);
+        let start_zxid = self.start_zxid(from);
+        let unclear = lists.filter(|list| self.is_unclear(list, start_zxid));
         set.chain(unclear.map(|list| GlobChange::Unclear { path: list.1.clone() })).collect()
     }
 
-    /// Returns the zxid at which the caller that now passes `from` began with this `Glob`.
-    fn origin(&self, from: i64) -> i64 {
-        self.origins.get(&from).copied().unwrap_or(from)
+    /// Given the zxid that a caller passes now, returns the zxid that it first passed.
+    fn start_zxid(&self, from: i64) -> i64 {
+        self.start_zxids.get(&from).copied().unwrap_or(from)
     }
 
-    /// Whether a caller that began at `origin` may have missed deletions below this node. It has
-    /// missed none if it began at 0, or if the node is newer than `origin`. A newer root is an
-    /// exception, because no parent reports that the old root was deleted.
-    fn is_unclear(&self, (_, path, czxid): &(i64, Arc<str>, i64), origin: i64) -> bool {
-        origin > 0 && (*czxid <= origin || *path == self.root)
+    /// Whether a caller that began at `start_zxid` may have missed deletions below this node. It
+    /// has missed none if it began at 0, or if the node is newer than `start_zxid`. A newer root is
+    /// an exception, because no parent reports that the old root was deleted.
+    fn is_unclear(&self, (_, path, czxid): &(i64, Arc<str>, i64), start_zxid: i64) -> bool {
+        start_zxid > 0 && (*czxid <= start_zxid || *path == self.root)
     }
 }
 
@@ -367,10 +371,10 @@ mod tests {
         table.put("/a/y", 7, 7);
         table.put("/a", 1, 6);
         assert_eq!(table.next(0), None, "none of it is settled");
-        table.history.complete_up_to(6);
+        table.history.settle_up_to(6);
         assert_eq!(table.next(0), news(5, &["+/a/x"]));
         assert_eq!(table.next(5), None, "7 is not settled");
-        table.history.complete_up_to(7);
+        table.history.settle_up_to(7);
         assert_eq!(table.next(5), news(7, &["+/a/y", "=/a/z"]));
         assert_eq!(table.next(7), None);
         assert_eq!(table.next(2), news(5, &["+/a/x"]));
@@ -384,13 +388,13 @@ mod tests {
         assert_eq!(table.next(5), None);
         // Set again before it is settled, each time.
         table.put("/a/x", 1, 20);
-        table.history.complete_up_to(10);
+        table.history.settle_up_to(10);
         assert_eq!(table.next(5), news(10, &["=/a/x"]));
         assert_eq!(table.next(10), None);
         table.put("/a/x", 1, 30);
-        table.history.complete_up_to(20);
+        table.history.settle_up_to(20);
         assert_eq!(table.next(10), news(20, &["=/a/x"]));
-        table.history.complete_up_to(30);
+        table.history.settle_up_to(30);
         assert_eq!(table.next(20), news(30, &["=/a/x"]));
         assert_eq!(table.next(30), None);
     }
@@ -402,7 +406,7 @@ mod tests {
         assert_eq!(table.next(5), None);
         table.put("/a/x", 1, 20);
         table.put("/a/y", 1, 8);
-        table.history.complete_up_to(10);
+        table.history.settle_up_to(10);
         assert_eq!(table.next(5), news(8, &["=/a/y"]));
         assert_eq!(table.next(8), news(10, &["=/a/x"]));
     }
@@ -412,14 +416,14 @@ mod tests {
         let mut table = Table::new();
         table.put("/a/x", 1, 10);
         table.put("/a/y", 1, 11);
-        table.history.complete_up_to(11);
+        table.history.settle_up_to(11);
         table.remove("/a/x");
         assert_eq!(table.next(5), news(5, &["-/a/x"]));
         assert_eq!(table.next(5), news(11, &["=/a/y"]));
         // One that was made again meanwhile is not gone.
         table.remove("/a/y");
         table.put("/a/y", 14, 14);
-        table.history.complete_up_to(14);
+        table.history.settle_up_to(14);
         assert_eq!(table.next(11), news(14, &["+/a/y"]));
     }
 
@@ -445,10 +449,10 @@ mod tests {
         table.history.note_listed(&"/a".into(), &stat(2, 9));
         table.history.note_listed(&"/a/x".into(), &stat(3, 9));
         table.put("/a/x", 3, 8);
-        table.history.complete_up_to(9);
+        table.history.settle_up_to(9);
         table.history.note_filled();
         table.history.note_listed(&"/a".into(), &stat(2, 12));
-        table.history.complete_up_to(12);
+        table.history.settle_up_to(12);
         assert_eq!(table.next(0), news(8, &["+/a/x"]));
         assert_eq!(table.next(8), None, "who knew nothing misses nothing");
         assert_eq!(table.next(4), news(8, &["=/a/x"]));
@@ -465,14 +469,14 @@ mod tests {
         table.history.note_listed(&"/a/x".into(), &stat(8, 9));
         table.put("/a/x", 8, 8);
         table.put("/a/x/y", 9, 9);
-        table.history.complete_up_to(9);
+        table.history.settle_up_to(9);
         table.history.note_filled();
         assert_eq!(table.next(5), news(8, &["+/a/x", "?/a"]));
         assert_eq!(table.next(8), news(9, &["+/a/x/y"]));
         // Somebody who comes with 8 from elsewhere may have known other children of it.
         let mut other = Table::new();
         other.history.note_listed(&"/a".into(), &stat(8, 9));
-        other.history.complete_up_to(9);
+        other.history.settle_up_to(9);
         assert_eq!(other.next(8), news(9, &["?/a"]));
     }
 
@@ -493,12 +497,12 @@ mod tests {
     #[test]
     fn nothing_is_settled_in_a_new_session() {
         let mut table = Table::new();
-        table.history.complete_up_to(20);
+        table.history.settle_up_to(20);
         table.history.note_new_session();
         table.put("/a/x", 1, 10);
         assert_eq!(table.next(5), None);
         assert_eq!(table.history.known_zxid(), 20);
-        table.history.complete_up_to(10);
+        table.history.settle_up_to(10);
         assert_eq!(table.next(5), news(10, &["=/a/x"]));
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct NodeStore(BTreeSet<CachedNode>);
 /// A node in memory: the path, the stat and the data.
 #[derive(Clone, Debug)]
 pub(crate) enum CachedNode {
-    /// The length of the path in four bytes, the path, the encoded stat, and the data.
+    /// In this order: the path's length (four bytes), the path, the encoded stat, and the data.
     Packed(Box<[u8]>),
     Shared(Box<(Arc<str>, Arc<NodeData>)>),
 }
@@ -39,7 +39,7 @@ pub(crate) struct StoredInfo {
 
 impl CachedNode {
     pub(crate) fn new(path: &Arc<str>, data: Vec<u8>, stat: Stat) -> Self {
-        if data.len() > MAX_PACKED_LEN {
+        if data.len() > MAX_PACKED_DATA_LEN {
             return Self::Shared(Box::new((path.clone(), Arc::new(NodeData { data, stat }))));
         }
         let mut bytes = Vec::with_capacity(LEN_PREFIX_BYTES + path.len() + Stat::LEN + data.len());
@@ -60,7 +60,9 @@ impl CachedNode {
     pub(crate) fn stat(&self) -> Stat {
         match self {
             // `new` has encoded the stat, so this cannot fail.
-            Self::Packed(_) => Stat::decode(&mut Reader::new(self.value())).unwrap_or_default(),
+            Self::Packed(_) => {
+                Stat::decode(&mut Reader::new(self.packed_stat_and_data())).unwrap_or_default()
+            }
             Self::Shared(node) => node.1.stat,
         }
     }
@@ -68,7 +70,8 @@ impl CachedNode {
     pub(crate) fn data(&self) -> Arc<NodeData> {
         match self {
             Self::Packed(_) => {
-                let data = self.value().get(Stat::LEN..).unwrap_or_default().to_vec();
+                let data =
+                    self.packed_stat_and_data().get(Stat::LEN..).unwrap_or_default().to_vec();
                 Arc::new(NodeData { data, stat: self.stat() })
             }
             Self::Shared(node) => node.1.clone(),
@@ -78,22 +81,22 @@ impl CachedNode {
     /// The path, which the nodes are sorted by.
     fn key(&self) -> &[u8] {
         match self {
-            Self::Packed(bytes) => split(bytes).0,
+            Self::Packed(bytes) => split_after_path(bytes).0,
             Self::Shared(node) => node.0.as_bytes(),
         }
     }
 
     /// The stat and the data, if they are packed.
-    fn value(&self) -> &[u8] {
+    fn packed_stat_and_data(&self) -> &[u8] {
         match self {
-            Self::Packed(bytes) => split(bytes).1,
+            Self::Packed(bytes) => split_after_path(bytes).1,
             Self::Shared(_) => &[],
         }
     }
 }
 
 /// Splits a packed node after its path.
-fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
+fn split_after_path(bytes: &[u8]) -> (&[u8], &[u8]) {
     let len = bytes.first_chunk().map_or(0, |len| u32::from_be_bytes(*len) as usize);
     bytes.get(LEN_PREFIX_BYTES..).and_then(|rest| rest.split_at_checked(len)).unwrap_or_default()
 }
@@ -141,8 +144,8 @@ impl NodeStore {
         let mut last = "";
         let known = |path: &'a str| {
             let key = path.as_bytes();
-            // `rest` begins behind the last path. If this path follows closely, step forward
-            // instead of searching.
+            // `rest` begins after the previous path. If this path is only a few nodes further, step
+            // forward instead of searching.
             let is_near = last < path
                 && (0..MAX_LINEAR_STEPS).any(|_| rest.next_if(|node| node.key() < key).is_none());
             if !is_near {
@@ -151,7 +154,7 @@ impl NodeStore {
             }
             last = path;
             let stat = rest.next_if(|node| node.key() == key).map(CachedNode::stat);
-            // Every key between a path and its descendants begins with that path.
+            // If the path has descendants, the next key in sort order begins with the path.
             let may_have_children = rest.peek().is_some_and(|node| node.key().starts_with(key));
             StoredInfo { stat, may_have_children }
         };
@@ -175,11 +178,11 @@ impl NodeStore {
     /// Returns the names of the children of `path`, sorted. The descendants of a child are adjacent
     /// in the set, so one search skips them all.
     pub(crate) fn children(&self, path: &str) -> Vec<String> {
-        let prefix = prefix(path);
+        let prefix = descendant_prefix(path);
         let mut names = BTreeSet::new();
         let mut after = prefix.clone();
         loop {
-            let next = self.after(&after).next().map(CachedNode::key);
+            let next = self.nodes_after(&after).next().map(CachedNode::key);
             let below = next.and_then(|next| next.strip_prefix(prefix.as_bytes()));
             let Some(below) = below.map(String::from_utf8_lossy) else {
                 return names.into_iter().collect();
@@ -195,15 +198,15 @@ impl NodeStore {
         }
     }
 
-    /// Returns the stored paths below `path` that are neither one of its `children` nor below one.
-    pub(crate) fn below_missing_children(
+    /// Returns the stored children of `path` that are not in `children`, and their descendants.
+    pub(crate) fn paths_in_deleted_subtrees(
         &self,
         path: &str,
         children: &ChildNames,
     ) -> Vec<Arc<str>> {
-        let prefix = prefix(path);
+        let prefix = descendant_prefix(path);
         let mut missing = Vec::new();
-        let mut nodes = self.after(&prefix);
+        let mut nodes = self.nodes_after(&prefix);
         let first = nodes.clone().next();
         if first.is_none_or(|node| !node.key().starts_with(prefix.as_bytes())) {
             return missing;
@@ -228,8 +231,10 @@ impl NodeStore {
                 // search.
                 descendants_in_a_row += 1;
                 if descendants_in_a_row == MAX_LINEAR_STEPS {
-                    nodes =
-                        self.after(&key_after_descendants(&prefix, &String::from_utf8_lossy(name)));
+                    nodes = self.nodes_after(&key_after_descendants(
+                        &prefix,
+                        &String::from_utf8_lossy(name),
+                    ));
                     descendants_in_a_row = 0;
                 }
             } else {
@@ -239,29 +244,29 @@ impl NodeStore {
         missing
     }
 
-    fn after(&self, path: &str) -> Range<'_, CachedNode> {
+    fn nodes_after(&self, path: &str) -> Range<'_, CachedNode> {
         self.0.range::<[u8], _>((Bound::Excluded(path.as_bytes()), Bound::Unbounded))
     }
 }
 
 /// Returns the prefix of all paths below `path`.
-fn prefix(path: &str) -> String {
+fn descendant_prefix(path: &str) -> String {
     if path == "/" { path.to_owned() } else { format!("{path}/") }
 }
 
-/// Returns a path that sorts behind nearly all descendants of the child `name`.
+/// Returns a path that sorts after nearly all descendants of the child `name`.
 fn key_after_descendants(prefix: &str, name: &str) -> String {
     format!("{prefix}{name}/{}", char::MAX)
 }
 
-/// The size in bytes of the length before a path.
+/// The size in bytes of the length field that starts a packed node.
 const LEN_PREFIX_BYTES: usize = 4;
 
-/// How many nodes are passed one by one before a search.
+/// How many nodes a lookup steps over one by one, before it searches the set instead.
 const MAX_LINEAR_STEPS: usize = 8;
 
-/// The size in bytes up to which data is copied for each reader.
-const MAX_PACKED_LEN: usize = 1024;
+/// Data of up to this many bytes is packed, and each reader gets a copy. Larger data is shared.
+const MAX_PACKED_DATA_LEN: usize = 1024;
 
 #[cfg(test)]
 mod tests {
@@ -308,7 +313,7 @@ mod tests {
     fn nodes_below_missing_children_are_missing_too() {
         let nodes = nodes(&PATHS);
         let missing = |path, names: &[&str]| -> Vec<String> {
-            let missing = nodes.below_missing_children(path, &names.iter().collect());
+            let missing = nodes.paths_in_deleted_subtrees(path, &names.iter().collect());
             missing.iter().map(ToString::to_string).collect()
         };
         assert_eq!(
@@ -366,7 +371,8 @@ mod tests {
             children in prop::collection::vec("[ab.0]{1,2}", 0..20),
         ) {
             let nodes = nodes(&stored.iter().map(String::as_str).collect::<Vec<_>>());
-            let found = nodes.below_missing_children("/a", &children.iter().map(String::as_str).collect());
+            let found = nodes
+                .paths_in_deleted_subtrees("/a", &children.iter().map(String::as_str).collect());
             let name = |path: &str| path.split('/').nth(2).map(str::to_owned);
             let missing: Vec<Arc<str>> = stored
                 .iter()
@@ -381,7 +387,7 @@ mod tests {
             path in "/.{0,40}",
             data in prop_oneof![
                 prop::collection::vec(any::<u8>(), 0..100),
-                (MAX_PACKED_LEN - 1..MAX_PACKED_LEN + 2).prop_map(|len| vec![7; len]),
+                (MAX_PACKED_DATA_LEN - 1..MAX_PACKED_DATA_LEN + 2).prop_map(|len| vec![7; len]),
             ],
             stat in any_stat(),
         ) {

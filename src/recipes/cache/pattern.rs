@@ -13,14 +13,14 @@ enum Segment {
     /// One name: `*` stands for any characters in it, `?` for one.
     Name(String),
     /// `**`: any number of names, including none.
-    Any,
+    AnyNames,
 }
 
 impl GlobPattern {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         path::validate(text)?;
         let segment = |name: &str| match name {
-            "**" => Ok(Segment::Any),
+            "**" => Ok(Segment::AnyNames),
             name if name.contains("**") => Err("** stands for whole names, alone between slashes"),
             name => Ok(Segment::Name(name.to_owned())),
         };
@@ -66,7 +66,7 @@ impl GlobPattern {
                     continue;
                 }
                 let to = match segment {
-                    Segment::Any => at,
+                    Segment::AnyNames => at,
                     Segment::Name(pattern) if name_matches(pattern, name) => at + 1,
                     Segment::Name(_) => continue,
                 };
@@ -85,7 +85,7 @@ impl GlobPattern {
         let mut before = false;
         for (at, reached) in reached.iter_mut().enumerate() {
             *reached |= before;
-            before = *reached && self.segments.get(at) == Some(&Segment::Any);
+            before = *reached && self.segments.get(at) == Some(&Segment::AnyNames);
         }
     }
 }

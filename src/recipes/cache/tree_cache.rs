@@ -52,7 +52,7 @@ use crate::recipes::watch::snapshot::NodeData;
 ///
 /// # What it does not promise
 /// * To be up to date: changes need time to arrive, and none arrive during an outage.
-///   [`is_fresh`](Self::is_fresh) returns whether every change announced so far has been read.
+///   [`is_fresh`](Self::is_fresh) returns whether the cache has processed every watch event so far.
 /// * To be a snapshot: nodes that were changed together may appear one after the other.
 /// * To report every change: two writes in quick succession may be reported as one. Servers since
 ///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
@@ -67,10 +67,10 @@ use crate::recipes::watch::snapshot::NodeData;
 /// # Cost
 /// Filling the cache costs one read for each node and one for each list of children, in batches of
 /// up to 31. Then each change costs one read. Even if nothing changes, the cache reads every node
-/// again every 20 s, or reads 100 nodes per second on average if it has more than 2,000. You cannot
-/// turn that off. In memory, each node takes about 150 bytes besides its data and its path. The
-/// client's [shared thread](crate::recipes#the-shared-thread) keeps the cache up to date until the
-/// last clone is dropped.
+/// again every 20 s, or, if it has more than 2,000 nodes, 100 nodes per second on average. You
+/// cannot turn that off. In memory, each node takes about 150 bytes besides its data and its path.
+/// The client's [shared thread](crate::recipes#the-shared-thread) keeps the cache up to date until
+/// the last clone is dropped.
 ///
 /// # Servers without persistent watches
 /// Servers before 3.6, and servers with `WatchManagerOptimized`, have no persistent watches. On
@@ -153,7 +153,7 @@ impl Cache {
     }
 
     /// Returns the nodes that have changed since the tree's change counter was `known`, and updates
-    /// `known`. Returns `None` if they are no longer remembered: then take a
+    /// `known`. Returns `None` if the tree no longer remembers all of those changes: then take a
     /// [`snapshot`](Self::snapshot).
     pub(crate) fn changed_since(&self, known: &mut u64) -> Option<Vec<ChangedNode>> {
         self.tree.lock().changed_since(known)
@@ -169,12 +169,12 @@ impl Cache {
         self.len() == 0
     }
 
-    /// Whether the client is connected and has read every change announced so far. During an outage
-    /// that the client has not noticed yet, this still returns true.
+    /// Whether the client is connected and has read every change that a watch event has reported.
+    /// During an outage that the client has not noticed yet, this still returns true.
     ///
-    /// A server announces a change before it answers the write that made it, or a later
-    /// [`sync`](Client::sync). So after a write or a `sync` of this client, a fresh cache shows it.
-    /// Servers do not announce a change of a node that this client may not read at that moment.
+    /// A server sends the watch event for a change before it answers the write itself, or a later
+    /// [`sync`](Client::sync). So after this client's write or `sync`, a fresh cache shows the
+    /// change. Servers send no event for a node that this client may not read at that moment.
     pub fn is_fresh(&self) -> bool {
         self.tree.is_fresh(&self.target.client)
     }
@@ -191,7 +191,7 @@ impl Cache {
             let client = &self.target.client;
             call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
                 self.tree.lock().find_or_end(call, |tree| {
-                    if is_current(client, || tree.fresh_on()) { Some(()) } else { None }
+                    if is_current(client, || tree.fresh_connection()) { Some(()) } else { None }
                 })
             })?
         })
@@ -240,7 +240,7 @@ impl Cache {
         // Subscribe and copy under one lock, so that each change is either in the snapshot or in
         // the events.
         let mut tree = self.tree.lock();
-        if tree.ended.is_none() {
+        if tree.end_error.is_none() {
             tree.listeners.push(listener);
         }
         let target = self.target.clone();
@@ -304,7 +304,7 @@ impl CacheEvents {
         self.target.deadline()
     }
 
-    /// Waits until `next`, which reads the queued events, returns something.
+    /// Waits until `next` returns `Some`. The closure is expected to read the queued events.
     pub(crate) fn find<T>(&self, deadline: Deadline, next: impl Fn() -> Option<T>) -> Result<T> {
         self.target.run(deadline, ("recv", "a change"), |call| self.tree.find(call, |_| next()))
     }

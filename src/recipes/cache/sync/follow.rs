@@ -19,7 +19,7 @@ use crate::proto::event::EventKind;
 pub(super) struct Follower {
     watches: TreeWatches,
     state: FollowState,
-    /// Whether the nodes of an earlier batch of events were read.
+    /// Whether at least one batch of events has been processed in this session.
     has_read_batch: bool,
     /// When to compare every node with the server.
     reread: Reread,
@@ -30,7 +30,8 @@ enum FollowState {
     Filling(Session),
     /// Takes the events that have arrived.
     Draining,
-    /// Reads the nodes of a batch, which has the events of all transactions up to `seen_zxid`.
+    /// Reads the nodes that a batch of events names. Afterwards, all transactions up to `seen_zxid`
+    /// are settled.
     Reading { session: Session, seen_zxid: i64, compares_all: bool },
     /// Waits for an event, at most until this time.
     Waiting(Deadline),
@@ -45,16 +46,16 @@ enum TreeWatches {
 #[derive(Default)]
 struct EventBatch {
     /// The nodes to read.
-    changed: BTreeSet<Arc<str>>,
+    changed_paths: BTreeSet<Arc<str>>,
     /// The connection was lost: events may be missing.
-    is_incomplete: bool,
+    may_lack_events: bool,
     /// The session has ended.
     has_session_ended: bool,
 }
 
 impl EventBatch {
     fn is_empty(&self) -> bool {
-        self.changed.is_empty() && !self.is_incomplete && !self.has_session_ended
+        self.changed_paths.is_empty() && !self.may_lack_events && !self.has_session_ended
     }
 }
 
@@ -70,7 +71,7 @@ impl Follower {
     }
 
     fn new(sync: &TreeSync, session: &Session, mut watches: TreeWatches) -> Self {
-        watches.compare_all(sync);
+        watches.plan_comparison(sync);
         let reread = watches.schedule_reread(sync);
         Self {
             watches,
@@ -86,7 +87,8 @@ impl Follower {
             match &self.state {
                 FollowState::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
-                    sync.tree.change(|tree| tree.queue = Some(self.watches.events().clone()));
+                    sync.tree
+                        .change(|tree| tree.watch_events = Some(self.watches.events().clone()));
                     self.reread = self.watches.schedule_reread(sync);
                 }
                 FollowState::Draining => {}
@@ -95,8 +97,9 @@ impl Follower {
                     if compares_all {
                         self.reread = self.watches.schedule_reread(sync);
                     }
-                    sync.tree.change(|tree| tree.complete_up_to(seen_zxid));
-                    // The transactions that one pass has seen are settled only after the next pass.
+                    sync.tree.change(|tree| tree.settle_up_to(seen_zxid));
+                    // A batch settles only the transactions that were seen before it. So a tree
+                    // that is never idle counts as filled only after the second batch.
                     if std::mem::replace(&mut self.has_read_batch, true) {
                         sync.tree.change(Tree::note_filled);
                         sync.root_access.set(RootAccess::Granted);
@@ -124,47 +127,48 @@ impl Follower {
         let seen_zxid = sync.seen_zxid.get();
         let connection = sync.client.shared().connection();
         let reason = sync.client.scope().reread_reason(&self.reread, false);
-        // Drain under the tree's lock, so that a reader finds either the event or a stale tree.
+        // Drain under the tree's lock, so that a reader finds either the event still queued or the
+        // tree marked as stale.
         let mut batch = sync.tree.change(|tree| {
             let mut batch = self.watches.drain_events();
-            batch.is_incomplete |= reason == Some(RereadReason::Reconnect);
+            batch.may_lack_events |= reason == Some(RereadReason::Reconnect);
             tree.is_fresh &= batch.is_empty();
             batch
         });
         // Servers also report readable nodes below an unreadable node. Ignore those events.
-        batch.changed.retain(|path| sync.is_relevant(path) && !sync.is_below_skipped(path));
+        batch.changed_paths.retain(|path| sync.is_relevant(path) && !sync.is_below_skipped(path));
         if batch.has_session_ended {
             return Ok(None);
         }
-        let skipped = sync.unreadable.borrow_mut().due(Instant::now());
-        let compares_all = batch.is_incomplete || reason.is_some();
+        let skipped = sync.unreadable.borrow_mut().start_retry_if_due(Instant::now());
+        let compares_all = batch.may_lack_events || reason.is_some();
         if batch.is_empty() && skipped.is_empty() && !compares_all {
             sync.tree.change(|tree| tree.note_fresh(seen_zxid, connection));
             sync.root_access.set(RootAccess::Granted);
             let retry_at = Deadline(sync.unreadable.borrow().retry_at);
             return Ok(Some(FollowState::Waiting(retry_at.min(self.reread.deadline()))));
         }
-        batch.changed.extend(skipped);
+        batch.changed_paths.extend(skipped);
         let session = sync.client.session()?;
         if compares_all {
-            self.watches.compare_all(sync);
+            self.watches.plan_comparison(sync);
         }
         match &mut self.watches {
-            TreeWatches::OneShot(watches) => watches.read(batch.changed),
-            TreeWatches::Persistent(watch) => watch.read(batch.changed),
+            TreeWatches::OneShot(watches) => watches.plan_reads(batch.changed_paths),
+            TreeWatches::Persistent(watch) => watch.plan_reads(batch.changed_paths),
         }
         Ok(Some(FollowState::Reading { session, seen_zxid, compares_all }))
     }
 }
 
 impl TreeWatches {
-    /// Schedules the next comparison of all nodes, after one has ended.
+    /// Schedules the next comparison of all nodes. Call this when a comparison has ended.
     fn schedule_reread(&self, sync: &TreeSync) -> Reread {
         let nodes = sync.tree.lock().nodes.len();
         let current = sync.client.scope().connection();
         let connection = match self {
             // The client may have reconnected during the comparison.
-            Self::OneShot(watches) => watches.compared_on().unwrap_or(current),
+            Self::OneShot(watches) => watches.comparison_connection().unwrap_or(current),
             Self::Persistent(_) => current,
         };
         let reports_reconnects = matches!(self, Self::Persistent(_));
@@ -175,10 +179,10 @@ impl TreeWatches {
         )
     }
 
-    fn compare_all(&mut self, sync: &TreeSync) {
+    fn plan_comparison(&mut self, sync: &TreeSync) {
         match self {
-            Self::OneShot(watches) => watches.compare_all(sync),
-            Self::Persistent(watch) => watch.compare_all(sync),
+            Self::OneShot(watches) => watches.plan_comparison(sync),
+            Self::Persistent(watch) => watch.plan_comparison(sync),
         }
     }
 
@@ -208,8 +212,8 @@ impl TreeWatches {
             let Some(event) = event else { return batch };
             match event.kind {
                 EventKind::Ended => batch.has_session_ended = true,
-                EventKind::Resync => batch.is_incomplete = true,
-                _ => drop(batch.changed.insert(event.path)),
+                EventKind::Resync => batch.may_lack_events = true,
+                _ => drop(batch.changed_paths.insert(event.path)),
             }
         }
     }

@@ -14,7 +14,7 @@
 //! also compared with the server now and then.
 //!
 //! Some servers have no persistent watches. There each node has two one-shot watches
-//! ([`OneShotWatches`]), and each read sets the next one.
+//! ([`OneShotWatches`]), and each read sets its watch again.
 //!
 //! With a pattern, only the nodes that match and those above them are read, and the order of
 //! transactions is kept: see [`history`](crate::recipes::cache::history).
@@ -87,7 +87,7 @@ enum SyncPhase {
     Idle(Deadline),
     /// Waits until the server has caught up.
     CatchUp(Session, TaskRequest<String>),
-    /// Watches the nodes with a persistent watch if the servers may have such watches.
+    /// Chooses a persistent watch if the servers may support it, and one-shot watches otherwise.
     ChooseWatches(Session),
     AddWatch(Session, WatchRequest<()>),
     /// Keeps the tree up to date until the session ends.
@@ -100,7 +100,7 @@ impl Task for SyncTask {
             let delay = match self.follow_session(turn) {
                 Ok(()) => Duration::ZERO,
                 Err(Suspend::Wait(until)) => return Ok(until),
-                Err(Suspend::Failed(error)) => self.sync.delay_after(error)?,
+                Err(Suspend::Failed(error)) => self.sync.restart_delay_after(error)?,
             };
             self.phase = SyncPhase::Idle(Deadline::after(delay));
             self.sync.tree.change(Tree::note_session_ended);
@@ -171,8 +171,8 @@ impl SyncTask {
 }
 
 impl TreeSync {
-    /// Starts the task, which fills `tree`. It ends when the returned value is dropped. If it
-    /// `is_awaited`, it also ends if the root is refused before everything was read.
+    /// Starts the task, which fills `tree`. The task ends when the returned value is dropped. If
+    /// `is_awaited` is true, a `NoAuth` for the root also ends it, until the tree is filled.
     pub(crate) fn start(
         client: &Client,
         root: &Arc<str>,
@@ -198,8 +198,9 @@ impl TreeSync {
             .map(Arc::new)
     }
 
-    /// Returns the delay before the task begins again, or `error` if that ends it.
-    fn delay_after(&self, error: Error) -> Result<Duration> {
+    /// Returns the delay before the task restarts after `error`. If the error is fatal, returns the
+    /// error.
+    fn restart_delay_after(&self, error: Error) -> Result<Duration> {
         if self.client.scope().survives_expiry(&error) {
             return Ok(Duration::ZERO);
         }
@@ -233,12 +234,12 @@ impl TreeSync {
 
     /// Skips an unreadable node until this client may read it again. Fails for the root, without
     /// which there is nothing to cache.
-    fn skip(&self, path: &Arc<str>, refused: Error) -> Result<()> {
+    fn skip_unreadable(&self, path: &Arc<str>, refused: Error) -> Result<()> {
         if *path == self.root {
             return Err(refused);
         }
         if self.unreadable.borrow_mut().add(path) {
-            self.tree.change(|tree| tree.keep_children(path, &ChildNames::default()));
+            self.tree.change(|tree| tree.retain_children(path, &ChildNames::default()));
             let Self { client, root, .. } = self;
             client_log!(Warn, client.label(), "the cache of {root} leaves out {path}: {refused}");
         }
@@ -248,7 +249,7 @@ impl TreeSync {
     /// Whether an ancestor of the node is skipped. Then the node's events are ignored, so the node
     /// must not be stored.
     fn is_below_skipped(&self, path: &str) -> bool {
-        self.unreadable.borrow().is_above(path)
+        self.unreadable.borrow().has_ancestor_of(path)
     }
 
     /// Notes that a node was read, or does not exist. Returns whether it was skipped before.
@@ -285,7 +286,7 @@ impl TreeSync {
     }
 
     /// Returns the children that have to be read.
-    fn children<'a>(
+    fn relevant_children<'a>(
         &'a self,
         path: &'a str,
         names: &'a ChildNames,
@@ -304,7 +305,8 @@ impl TreeSync {
         self.seen_zxid.set(self.seen_zxid.get().max(zxid));
     }
 
-    /// Returns the `paths` that are not stored yet, while a `Glob` is being opened.
+    /// While a `Glob` is being opened, returns the `paths` that are not stored yet. Otherwise
+    /// returns no paths.
     fn missing_from_opening_glob(&self, paths: &[Arc<str>]) -> Vec<Arc<str>> {
         let tree = self.tree.lock();
         if self.pattern.is_none() || tree.is_filled {
@@ -314,8 +316,8 @@ impl TreeSync {
     }
 }
 
-/// Returns the last transaction of the ensemble, once the server has caught up. A server without a
-/// quorum does not know it.
+/// Returns the ensemble's latest zxid. Call this after a `sync`. Returns `None` if the client has
+/// seen no zxid, or is not connected to a server with a quorum.
 pub(super) fn latest_zxid(client: &Client) -> Option<i64> {
     let zxid = client.last_zxid();
     if client.state() == SessionState::Connected && zxid > 0 { Some(zxid) } else { None }
@@ -324,5 +326,6 @@ pub(super) fn latest_zxid(client: &Client) -> Option<i64> {
 /// The number of nodes that are read at a time.
 const MAX_READS_IN_FLIGHT: usize = 1024;
 
-/// The size in bytes from which data is not read again to find out whether it has changed.
+/// If a node has more bytes of data than this, a comparison checks its stat first, and reads the
+/// data only if it has changed.
 const LARGE_DATA_LEN: i32 = 1024;

@@ -3,11 +3,11 @@
 //!
 //! Invariant: each known node is watched, or its event is in the queue. A visit reads the parts of
 //! a node that have no watch, and sets the watches with the same requests. New children are visited
-//! next. So the creation or deletion of a child is reported by the watch of its parent, or shows in
-//! the list that came with that watch.
+//! next. So if a child is created or deleted, either the parent's watch fires, or the read that set
+//! this watch already shows the change.
 //!
 //! After a reconnect the client sets such watches again, and the server reports what they have
-//! missed. But it does not report what a restore has undone, so [`OneShotWatches::compare_all`]
+//! missed. But it does not report what a restore has undone, so [`OneShotWatches::plan_comparison`]
 //! lists every node.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -36,9 +36,10 @@ pub(super) struct OneShotWatches {
     watch_queue: WatchQueue,
     chroot: Chroot,
     /// The watches of the existing nodes and of the root, by path.
-    armed: HashMap<Arc<str>, NodeWatches>,
-    /// The connection on which the last visit of all nodes got its first reply.
-    connection: Option<SessionConnection>,
+    watches_by_path: HashMap<Arc<str>, NodeWatches>,
+    /// The connection on which the latest comparison of all nodes got its first reply. `None` until
+    /// that reply.
+    comparison_connection: Option<SessionConnection>,
     /// Whether all nodes were visited once.
     is_filled: bool,
     pass: VisitPass,
@@ -46,18 +47,18 @@ pub(super) struct OneShotWatches {
     next_pass: BTreeSet<Arc<str>>,
 }
 
-/// The visits of some nodes and of their new descendants.
+/// One round of visits, which covers a set of nodes and their new descendants.
 #[derive(Default)]
 struct VisitPass {
-    waiting: VecDeque<Arc<str>>,
-    submitted: VecDeque<Visit>,
-    gone: BTreeSet<Arc<str>>,
+    waiting_paths: VecDeque<Arc<str>>,
+    visits_in_flight: VecDeque<Visit>,
+    missing_paths: BTreeSet<Arc<str>>,
     /// Whether the root was missing, and has no watch for its creation yet.
-    awaits_root: bool,
-    root: Option<PendingRead<Option<Stat>>>,
+    needs_root_watch: bool,
+    root_exists_request: Option<PendingRead<Option<Stat>>>,
     /// Old watches, which are kept until the new watches are set. Removing them earlier would cost
     /// a request each, and would leave the nodes unwatched meanwhile.
-    replaced: Vec<ArmedWatch>,
+    replaced_watches: Vec<ArmedWatch>,
 }
 
 #[derive(Default)]
@@ -83,9 +84,9 @@ enum ReadResult<T> {
     /// This client may not read the node.
     Refused(Error),
     /// The read has failed temporarily, and has to be sent again.
-    Lost,
+    Retryable,
     /// No read was sent, because the watch is still set.
-    Watched,
+    StillWatched,
 }
 
 impl<T> ReadResult<T> {
@@ -104,8 +105,8 @@ impl OneShotWatches {
         Self {
             watch_queue,
             chroot: session.scope().chroot.clone(),
-            armed: HashMap::new(),
-            connection: None,
+            watches_by_path: HashMap::new(),
+            comparison_connection: None,
             is_filled: false,
             pass: VisitPass::default(),
             next_pass: BTreeSet::new(),
@@ -116,11 +117,11 @@ impl OneShotWatches {
     pub(super) fn try_recv(&mut self) -> Option<WatchedEvent> {
         let mut event = self.watch_queue.try_recv()?;
         event.path = self.chroot.to_client_path(event.path);
-        if let Some(armed) = self.armed.get_mut(&event.path) {
+        if let Some(watches) = self.watches_by_path.get_mut(&event.path) {
             match event.kind {
-                EventKind::ChildrenChanged => armed.children = None,
-                EventKind::Deleted => *armed = NodeWatches::default(),
-                _ => armed.data = None,
+                EventKind::ChildrenChanged => watches.children = None,
+                EventKind::Deleted => *watches = NodeWatches::default(),
+                _ => watches.data = None,
             }
         }
         Some(event)
@@ -131,25 +132,25 @@ impl OneShotWatches {
     }
 
     /// Returns the connection on which the last comparison of all nodes began.
-    pub(super) fn compared_on(&self) -> Option<SessionConnection> {
-        self.connection
+    pub(super) fn comparison_connection(&self) -> Option<SessionConnection> {
+        self.comparison_connection
     }
 
-    /// Plans to compare every node with the server, by one request each, and to read what has
-    /// changed.
-    pub(super) fn compare_all(&mut self, sync: &TreeSync) {
-        let take = |(path, armed): (&Arc<str>, &mut NodeWatches)| {
-            if sync.may_match_below(path) { armed.children.take() } else { armed.data.take() }
+    /// Plans to compare every node with the server, and to read what has changed. The comparison
+    /// costs one request per node.
+    pub(super) fn plan_comparison(&mut self, sync: &TreeSync) {
+        let take = |(path, watches): (&Arc<str>, &mut NodeWatches)| {
+            if sync.may_match_below(path) { watches.children.take() } else { watches.data.take() }
         };
-        self.pass.replaced.extend(self.armed.iter_mut().filter_map(take));
-        self.connection = None;
+        self.pass.replaced_watches.extend(self.watches_by_path.iter_mut().filter_map(take));
+        self.comparison_connection = None;
         self.pass
-            .waiting
-            .extend(BTreeSet::from_iter(self.armed.keys().chain([&sync.root]).cloned()));
+            .waiting_paths
+            .extend(BTreeSet::from_iter(self.watches_by_path.keys().chain([&sync.root]).cloned()));
     }
 
     /// Plans to read these nodes and their new descendants.
-    pub(super) fn read(&mut self, paths: BTreeSet<Arc<str>>) {
+    pub(super) fn plan_reads(&mut self, paths: BTreeSet<Arc<str>>) {
         self.next_pass = paths;
     }
 
@@ -163,52 +164,60 @@ impl OneShotWatches {
         loop {
             self.run_pass(sync, session, turn)?;
             let pass = take(&mut self.pass);
-            sync.tree.change(|tree| tree.remove_all(&pass.gone));
+            sync.tree.change(|tree| tree.remove_all(&pass.missing_paths));
             if !std::mem::replace(&mut self.is_filled, true) {
-                sync.tree.change(|tree| tree.keep_only(|path| self.armed.contains_key(path)));
+                sync.tree.change(|tree| {
+                    tree.retain_nodes(|path| self.watches_by_path.contains_key(path))
+                });
             }
             if self.next_pass.is_empty() {
                 return Ok(());
             }
-            self.pass.waiting.extend(take(&mut self.next_pass));
+            self.pass.waiting_paths.extend(take(&mut self.next_pass));
         }
     }
 
     fn run_pass(&mut self, sync: &TreeSync, session: &Session, turn: &mut Turn<'_>) -> Polled<()> {
         loop {
-            self.await_root(sync, session, turn)?;
-            while self.pass.submitted.len() < MAX_READS_IN_FLIGHT && !self.pass.waiting.is_empty() {
+            self.watch_missing_root(sync, session, turn)?;
+            while self.pass.visits_in_flight.len() < MAX_READS_IN_FLIGHT
+                && !self.pass.waiting_paths.is_empty()
+            {
                 turn.throttle()?;
-                let Some(path) = self.pass.waiting.pop_front() else { break };
+                let Some(path) = self.pass.waiting_paths.pop_front() else { break };
                 let visit = self.submit(path, sync, session, &turn.call)?;
-                self.pass.submitted.push_back(visit);
+                self.pass.visits_in_flight.push_back(visit);
             }
-            if let Some(Visit { data, children, .. }) = self.pass.submitted.front() {
+            if let Some(Visit { data, children, .. }) = self.pass.visits_in_flight.front() {
                 data.iter().try_for_each(|(pending, _)| turn.await_reply(pending))?;
                 children.iter().try_for_each(|(pending, _)| turn.await_reply(pending))?;
             }
-            let Some(Visit { path, data, children }) = self.pass.submitted.pop_front() else {
+            let Some(Visit { path, data, children }) = self.pass.visits_in_flight.pop_front()
+            else {
                 return Ok(());
             };
             let (data, data_watch) = take_reply(data, turn)?;
             let (children, children_watch) = take_reply(children, turn)?;
-            let VisitPass { waiting, gone, awaits_root, replaced, .. } = &mut self.pass;
+            let VisitPass {
+                waiting_paths, missing_paths, needs_root_watch, replaced_watches, ..
+            } = &mut self.pass;
             if let Some(error) = data.refusal().or_else(|| children.refusal()) {
-                sync.skip(&path, error.clone())?;
-                if self.armed.remove(&path).is_some() {
+                sync.skip_unreadable(&path, error.clone())?;
+                if self.watches_by_path.remove(&path).is_some() {
                     // Forget the descendants too, so that they are visited once the node is
                     // readable again.
-                    self.armed.retain(|below, _| !sync.is_below_skipped(below));
+                    self.watches_by_path.retain(|below, _| !sync.is_below_skipped(below));
                 }
-                gone.insert(path);
+                missing_paths.insert(path);
                 continue;
             }
             if sync.is_below_skipped(&path) {
                 continue;
             }
-            let is_lost = matches!(data, ReadResult::Lost) || matches!(children, ReadResult::Lost);
-            if !is_lost {
-                self.connection.get_or_insert_with(|| session.scope().connection());
+            let needs_retry =
+                matches!(data, ReadResult::Retryable) || matches!(children, ReadResult::Retryable);
+            if !needs_retry {
+                self.comparison_connection.get_or_insert_with(|| session.scope().connection());
             }
             // A node that was created between the two reads is visited again. If it was deleted
             // between them, the first read's watch reports that.
@@ -217,45 +226,49 @@ impl OneShotWatches {
             let is_gone = matches!(data, ReadResult::NoNode)
                 || (matches!(children, ReadResult::NoNode)
                     && !matches!(data, ReadResult::Reply(_)));
-            if !is_lost || matches!(children, ReadResult::Reply(_)) {
+            if !needs_retry || matches!(children, ReadResult::Reply(_)) {
                 sync.clear_skipped(&path);
             }
-            if is_gone && !is_recreated && !is_lost {
+            if is_gone && !is_recreated && !needs_retry {
                 // Keep the old data watch for now: on a missing root, it reports the creation.
-                replaced.extend(self.armed.remove(&path).and_then(|armed| armed.data));
-                gone.insert(path.clone());
-                *awaits_root = path == sync.root;
+                replaced_watches
+                    .extend(self.watches_by_path.remove(&path).and_then(|watches| watches.data));
+                missing_paths.insert(path.clone());
+                *needs_root_watch = path == sync.root;
                 continue;
             }
-            let armed = self.armed.entry(path.clone()).or_default();
-            armed.data = data_watch.or_else(|| armed.data.take());
-            armed.children = children_watch.or_else(|| armed.children.take());
-            // The list has the stat too, and may show a change that the watch has not reported.
+            let watches = self.watches_by_path.entry(path.clone()).or_default();
+            watches.data = data_watch.or_else(|| watches.data.take());
+            watches.children = children_watch.or_else(|| watches.children.take());
+            // The list of children comes with the node's stat, which may show a change that the
+            // data watch has not reported.
             let is_outdated = match (&data, &children) {
-                (ReadResult::Watched, ReadResult::Reply((_, now))) => {
-                    !sync.tree.lock().has_data(&path, now)
+                (ReadResult::StillWatched, ReadResult::Reply((_, now))) => {
+                    !sync.tree.lock().has_same_data(&path, now)
                 }
                 _ => false,
             };
             if is_outdated {
-                replaced.extend(armed.data.take());
+                replaced_watches.extend(watches.data.take());
             }
             if let ReadResult::Reply((data, stat)) = data {
-                gone.remove(&path);
+                missing_paths.remove(&path);
                 sync.tree.change(|tree| sync.put(tree, &path, data, stat));
             }
             if let ReadResult::Reply((names, stat)) = children {
                 sync.tree.change(|tree| sync.note_listed(tree, &path, &stat));
-                let below = sync.children(&path, &names);
-                waiting.extend(below.filter(|child| !self.armed.contains_key(child)));
+                let below = sync.relevant_children(&path, &names);
+                waiting_paths
+                    .extend(below.filter(|child| !self.watches_by_path.contains_key(child)));
             }
-            if is_recreated || is_lost || is_outdated {
-                waiting.push_back(path);
+            if is_recreated || needs_retry || is_outdated {
+                waiting_paths.push_back(path);
             }
         }
     }
 
-    /// Reads the node's data and its children, unless they are still watched.
+    /// Submits the reads of the node's data and of its children. Skips a read whose watch is still
+    /// set.
     fn submit(
         &self,
         path: Arc<str>,
@@ -263,15 +276,15 @@ impl OneShotWatches {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Visit> {
-        let armed = self.armed.get(&path);
+        let watches = self.watches_by_path.get(&path);
         let mut visit = Visit { path, data: None, children: None };
         let path = &*visit.path;
-        if armed.is_none_or(|armed| armed.data.is_none()) {
+        if watches.is_none_or(|watches| watches.data.is_none()) {
             let read = |watcher| op::GetData::new(path.to_owned()).watcher(watcher);
             let data = call.submit_with_watch_queue(session, &self.watch_queue, read)?;
             visit.data = Some(data);
         }
-        if sync.may_match_below(path) && armed.is_none_or(|armed| armed.children.is_none()) {
+        if sync.may_match_below(path) && watches.is_none_or(|watches| watches.children.is_none()) {
             let list = |watcher| op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher);
             let names = call.submit_with_watch_queue(session, &self.watch_queue, list)?;
             visit.children = Some(names);
@@ -279,31 +292,32 @@ impl OneShotWatches {
         Ok(visit)
     }
 
-    /// Watches for the creation of a missing root, or visits it again if it exists already.
-    fn await_root(
+    /// If the root was missing, sets a watch for its creation. If the root exists by now, plans
+    /// another visit instead.
+    fn watch_missing_root(
         &mut self,
         sync: &TreeSync,
         session: &Session,
         turn: &mut Turn<'_>,
     ) -> Polled<()> {
-        while self.pass.awaits_root {
-            let Some((pending, _)) = &self.pass.root else {
+        while self.pass.needs_root_watch {
+            let Some((pending, _)) = &self.pass.root_exists_request else {
                 turn.throttle()?;
                 let exists = |watcher| op::Exists::new(sync.root.to_string()).watcher(watcher);
-                self.pass.root =
+                self.pass.root_exists_request =
                     Some(turn.call.submit_with_watch_queue(session, &self.watch_queue, exists)?);
                 continue;
             };
             turn.await_reply(pending)?;
-            match take_reply(self.pass.root.take(), turn)? {
+            match take_reply(self.pass.root_exists_request.take(), turn)? {
                 (ReadResult::Reply(None), watch) => {
-                    self.armed
+                    self.watches_by_path
                         .insert(sync.root.clone(), NodeWatches { data: watch, children: None });
                 }
-                (ReadResult::Lost, _) => continue,
-                _ => self.pass.waiting.push_back(sync.root.clone()),
+                (ReadResult::Retryable, _) => continue,
+                _ => self.pass.waiting_paths.push_back(sync.root.clone()),
             }
-            self.pass.awaits_root = false;
+            self.pass.needs_root_watch = false;
         }
         Ok(())
     }
@@ -314,12 +328,12 @@ fn take_reply<T>(
     submitted: Option<PendingRead<T>>,
     turn: &Turn<'_>,
 ) -> Result<(ReadResult<T>, Option<ArmedWatch>)> {
-    let Some((pending, watch)) = submitted else { return Ok((ReadResult::Watched, None)) };
+    let Some((pending, watch)) = submitted else { return Ok((ReadResult::StillWatched, None)) };
     match turn.call.wait(pending) {
         Ok(reply) => Ok((ReadResult::Reply(reply), watch)),
         Err(error) if error.is_no_node() => Ok((ReadResult::NoNode, None)),
         Err(error) if error.code() == Some(Code::NoAuth) => Ok((ReadResult::Refused(error), None)),
-        Err(error) if turn.is_retryable(&error) => Ok((ReadResult::Lost, None)),
+        Err(error) if turn.is_retryable(&error) => Ok((ReadResult::Retryable, None)),
         Err(error) => Err(error),
     }
 }

@@ -1,8 +1,8 @@
 //! One recursive watch for all nodes.
 //!
 //! After a reconnect the server does not report what happened in the meantime, so
-//! [`PersistentWatch::compare_all`] compares every node with the server. It reads the data of most
-//! nodes, because dozens of reads fit into one request, and the stat shows whether there are
+//! [`PersistentWatch::plan_comparison`] compares every node with the server. It reads the data of
+//! most nodes, because dozens of reads fit into one request, and the stat shows whether there are
 //! children to list. A node that is known to have much data is listed instead: that small reply has
 //! the stat too, and the data is read only if it has changed.
 
@@ -37,21 +37,22 @@ pub(super) struct PersistentWatch {
 #[derive(Default)]
 struct ReadPlan {
     /// The large nodes of the current level, which are listed before their data is read.
-    to_list: PathList,
+    large_nodes: PathList,
     /// The listed nodes whose data has changed.
-    outdated: PathList,
+    outdated_nodes: PathList,
     /// The small nodes of the current level, whose data is read first.
-    to_compare: PathList,
+    small_nodes: PathList,
     /// The small nodes that have children, which are listed next.
-    parents: PathList,
+    small_parents: PathList,
     /// The nodes to compare next, each with its descendants.
     next_level: PathList,
     /// The nodes that events have named.
-    changed: PathList,
-    /// The changed nodes that were not stored yet, while a `Glob` is being opened.
-    unread: PathList,
-    /// The nodes that the current pass has not found, and removes at its end.
-    gone: BTreeSet<Arc<str>>,
+    changed_nodes: PathList,
+    /// The nodes that events have named before they were stored. Used only while a `Glob` is being
+    /// opened.
+    unstored_nodes: PathList,
+    /// The nodes that the current pass has not found. They are removed when the pass ends.
+    missing_paths: BTreeSet<Arc<str>>,
 }
 
 type PathList = Vec<Arc<str>>;
@@ -61,13 +62,14 @@ type NodeReplies<R> = Vec<(Arc<str>, Option<R>)>;
 
 /// One kind of read for a list of nodes.
 enum ReadPass {
-    /// Lists nodes with their stats; with `descends`, their children are the next level.
+    /// Reads the children and the stat of each node. If `descends` is true, adds the children to
+    /// the next level.
     List {
         reads: BatchedReads<(ChildNames, Stat)>,
         descends: bool,
     },
-    /// Stores the data of nodes; with `descends`, nodes that were unreadable before are the next
-    /// level.
+    /// Reads and stores the data of each node. If `descends` is true, adds each node that has
+    /// become readable to the next level.
     Data {
         reads: BatchedReads<(Vec<u8>, Stat)>,
         descends: bool,
@@ -90,13 +92,13 @@ impl PersistentWatch {
     }
 
     /// Plans to compare the root and everything below it with the tree in memory, level by level.
-    pub(super) fn compare_all(&mut self, sync: &TreeSync) {
+    pub(super) fn plan_comparison(&mut self, sync: &TreeSync) {
         self.plan.next_level.push(sync.root.clone());
     }
 
     /// Plans to read these nodes, and the descendants of each node that was unreadable before.
-    pub(super) fn read(&mut self, paths: BTreeSet<Arc<str>>) {
-        self.plan.changed.extend(paths);
+    pub(super) fn plan_reads(&mut self, paths: BTreeSet<Arc<str>>) {
+        self.plan.changed_nodes.extend(paths);
     }
 
     /// Does what is planned, and brings the tree in memory up to date.
@@ -137,19 +139,19 @@ impl ReadPass {
         };
         match self {
             Self::List { reads, descends } => reads.run(sync, turn, lists, |tree, node_replies| {
-                plan.take_lists(sync, tree, node_replies, *descends);
+                plan.apply_lists(sync, tree, node_replies, *descends);
             }),
             Self::Data { reads, descends } => {
                 reads.run(sync, turn, data, |tree, node_replies| {
-                    plan.take_data(sync, tree, node_replies, *descends);
+                    plan.apply_data(sync, tree, node_replies, *descends);
                 })?;
-                sync.tree.change(|tree| tree.remove_all(&take(&mut plan.gone)));
+                sync.tree.change(|tree| tree.remove_all(&take(&mut plan.missing_paths)));
                 Ok(())
             }
             Self::Compare(reads) => reads
                 .run(sync, turn, data, |tree, node_replies| plan.compare(sync, tree, node_replies)),
             Self::Names(reads) => reads.run(sync, turn, names, |tree, node_replies| {
-                plan.take_names(sync, tree, node_replies)
+                plan.apply_names(sync, tree, node_replies)
             }),
         }
     }
@@ -157,24 +159,30 @@ impl ReadPass {
 
 impl ReadPlan {
     fn next_pass(&mut self, sync: &TreeSync) -> Option<ReadPass> {
-        if !self.to_list.is_empty() {
-            Some(ReadPass::List { reads: BatchedReads::of(&mut self.to_list), descends: true })
-        } else if !self.outdated.is_empty() {
-            Some(ReadPass::Data { reads: BatchedReads::of(&mut self.outdated), descends: false })
-        } else if !self.to_compare.is_empty() {
-            Some(ReadPass::Compare(BatchedReads::of(&mut self.to_compare)))
-        } else if !self.parents.is_empty() {
-            Some(ReadPass::Names(BatchedReads::of(&mut self.parents)))
+        if !self.large_nodes.is_empty() {
+            Some(ReadPass::List { reads: BatchedReads::of(&mut self.large_nodes), descends: true })
+        } else if !self.outdated_nodes.is_empty() {
+            Some(ReadPass::Data {
+                reads: BatchedReads::of(&mut self.outdated_nodes),
+                descends: false,
+            })
+        } else if !self.small_nodes.is_empty() {
+            Some(ReadPass::Compare(BatchedReads::of(&mut self.small_nodes)))
+        } else if !self.small_parents.is_empty() {
+            Some(ReadPass::Names(BatchedReads::of(&mut self.small_parents)))
         } else if !self.next_level.is_empty() {
             let (large, small) = sync.split_by_size(take(&mut self.next_level));
-            self.to_list = large;
-            self.to_compare = small;
+            self.large_nodes = large;
+            self.small_nodes = small;
             self.next_pass(sync)
-        } else if !self.changed.is_empty() {
-            self.unread = sync.missing_from_opening_glob(&self.changed);
-            Some(ReadPass::Data { reads: BatchedReads::of(&mut self.changed), descends: true })
+        } else if !self.changed_nodes.is_empty() {
+            self.unstored_nodes = sync.missing_from_opening_glob(&self.changed_nodes);
+            Some(ReadPass::Data {
+                reads: BatchedReads::of(&mut self.changed_nodes),
+                descends: true,
+            })
         } else {
-            let mut ancestors = ancestors_of_missing(&take(&mut self.unread), sync);
+            let mut ancestors = ancestors_of_missing(&take(&mut self.unstored_nodes), sync);
             if ancestors.is_empty() {
                 return None;
             }
@@ -182,7 +190,7 @@ impl ReadPlan {
         }
     }
 
-    fn take_lists(
+    fn apply_lists(
         &mut self,
         sync: &TreeSync,
         tree: &mut Tree,
@@ -195,17 +203,17 @@ impl ReadPlan {
                 continue;
             };
             sync.note_listed(tree, &path, &stat);
-            tree.keep_children(&path, &names);
+            tree.retain_children(&path, &names);
             if descends {
-                self.next_level.extend(sync.children(&path, &names));
+                self.next_level.extend(sync.relevant_children(&path, &names));
             }
-            if !tree.has_data(&path, &stat) {
-                self.outdated.push(path);
+            if !tree.has_same_data(&path, &stat) {
+                self.outdated_nodes.push(path);
             }
         }
     }
 
-    fn take_data(
+    fn apply_data(
         &mut self,
         sync: &TreeSync,
         tree: &mut Tree,
@@ -216,7 +224,7 @@ impl ReadPlan {
             let (data, stat) = match reply {
                 Some(node) if !sync.is_below_skipped(&path) => node,
                 _ => {
-                    self.gone.insert(path);
+                    self.missing_paths.insert(path);
                     continue;
                 }
             };
@@ -242,9 +250,9 @@ impl ReadPlan {
                 continue;
             };
             if stat.num_children > 0 {
-                self.parents.push(path.clone());
+                self.small_parents.push(path.clone());
             } else if known.may_have_children {
-                tree.keep_children(&path, &ChildNames::default());
+                tree.retain_children(&path, &ChildNames::default());
             }
             if known.stat != Some(stat) {
                 tree.put(&path, data, stat);
@@ -254,7 +262,7 @@ impl ReadPlan {
         }
     }
 
-    fn take_names(
+    fn apply_names(
         &mut self,
         sync: &TreeSync,
         tree: &mut Tree,
@@ -267,14 +275,14 @@ impl ReadPlan {
             };
             // Sorted paths are found much faster in the tree in memory.
             names.sort();
-            tree.keep_children(&path, &names);
-            self.next_level.extend(sync.children(&path, &names));
+            tree.retain_children(&path, &names);
+            self.next_level.extend(sync.relevant_children(&path, &names));
         }
     }
 }
 
-/// Returns the ancestors of the `paths` that do not exist. A node that was deleted before a `Glob`
-/// could read it shows only in a later list of its parent.
+/// Finds the `paths` that do not exist, and returns their ancestors. If a node was deleted before a
+/// `Glob` could read it, only a later list of its parent shows the deletion.
 fn ancestors_of_missing(paths: &[Arc<str>], sync: &TreeSync) -> PathList {
     let ancestors: BTreeSet<&str> = paths
         .iter()
@@ -289,17 +297,17 @@ fn ancestors_of_missing(paths: &[Arc<str>], sync: &TreeSync) -> PathList {
 
 /// The reads of one pass.
 struct BatchedReads<R> {
-    waiting: VecDeque<Arc<str>>,
+    waiting_paths: VecDeque<Arc<str>>,
     in_flight: VecDeque<(PathList, PendingAll<R>)>,
 }
 
 impl<R> BatchedReads<R> {
     fn of(paths: &mut PathList) -> Self {
-        Self { waiting: take(paths).into(), in_flight: VecDeque::new() }
+        Self { waiting_paths: take(paths).into(), in_flight: VecDeque::new() }
     }
 
-    /// Reads each node with `submit`, [`MAX_READS_IN_FLIGHT`] at a time, and calls `take` for each
-    /// batch with the tree in memory.
+    /// Reads each node with `submit`, [`MAX_READS_IN_FLIGHT`] at a time, and passes each batch of
+    /// replies to `take`, together with the locked tree.
     fn run(
         &mut self,
         sync: &TreeSync,
@@ -310,11 +318,12 @@ impl<R> BatchedReads<R> {
         // A larger batch would block the thread on the in-flight limit.
         let batch_len = BATCH_LEN.min(sync.client.shared().in_flight_limit.limit());
         loop {
-            while self.in_flight.len() < MAX_READS_IN_FLIGHT / BATCH_LEN && !self.waiting.is_empty()
+            while self.in_flight.len() < MAX_READS_IN_FLIGHT / BATCH_LEN
+                && !self.waiting_paths.is_empty()
             {
                 turn.throttle()?;
                 let batch: Vec<_> =
-                    self.waiting.drain(..batch_len.min(self.waiting.len())).collect();
+                    self.waiting_paths.drain(..batch_len.min(self.waiting_paths.len())).collect();
                 let pending = submit(&turn.call, &batch)?;
                 self.in_flight.push_back((batch, pending));
             }
@@ -332,10 +341,10 @@ impl<R> BatchedReads<R> {
                         node_replies.push((path, None));
                     }
                     Err(error) if error.code() == Some(Code::NoAuth) => {
-                        sync.skip(&path, error)?;
+                        sync.skip_unreadable(&path, error)?;
                         node_replies.push((path, None));
                     }
-                    Err(error) if turn.is_retryable(&error) => self.waiting.push_back(path),
+                    Err(error) if turn.is_retryable(&error) => self.waiting_paths.push_back(path),
                     Err(error) => return Err(error.into()),
                 }
             }

@@ -54,23 +54,23 @@ pub(crate) type ChangedNode = (Arc<str>, Option<Arc<NodeData>>);
 pub(crate) struct Tree {
     pub(crate) nodes: NodeStore,
     /// How many times a node was stored or removed.
-    changes: u64,
-    /// The paths of the last [`MAX_RECENT_CHANGES`] of these changes, once somebody has asked for
-    /// them.
-    recent: Option<VecDeque<Arc<str>>>,
+    change_count: u64,
+    /// The paths of the last [`MAX_RECENT_CHANGES`] changes. `None` until the first call of
+    /// `changed_since`.
+    recently_changed_paths: Option<VecDeque<Arc<str>>>,
     /// Whether every node was read once. A tree that changes all the time is filled, but never
     /// fresh.
     pub(crate) is_filled: bool,
-    /// Whether the nodes of all events that were taken from the queue have been read.
+    /// Whether every event taken from the queue is processed, which means that its node was read.
     pub(crate) is_fresh: bool,
     /// The queue of the watch events.
-    pub(crate) queue: Option<WatchEvents>,
-    /// The last connection whose events were read. After a later connection, the tree has to be
-    /// compared again.
-    pub(crate) connection: u64,
+    pub(crate) watch_events: Option<WatchEvents>,
+    /// The number of the connection on which the tree was last fresh. After a reconnect, the tree
+    /// has to be compared with the server again.
+    pub(crate) last_fresh_connection: u64,
     pub(crate) listeners: Vec<Sender<CacheEvent>>,
     /// Why there are no more updates.
-    pub(crate) ended: Option<Error>,
+    pub(crate) end_error: Option<Error>,
     /// For a `Glob`, which reports changes in the order of their transactions.
     pub(crate) history: Option<History>,
 }
@@ -88,15 +88,17 @@ impl Tree {
 
     /// See [`Cache::changed_since`](crate::recipes::Cache::changed_since).
     pub(crate) fn changed_since(&mut self, known: &mut u64) -> Option<Vec<ChangedNode>> {
-        let count = usize::try_from(self.changes - std::mem::replace(known, self.changes)).ok()?;
-        let recent = self.recent.get_or_insert_default();
+        let count =
+            usize::try_from(self.change_count - std::mem::replace(known, self.change_count))
+                .ok()?;
+        let recent = self.recently_changed_paths.get_or_insert_default();
         let paths = recent.range(recent.len().checked_sub(count)?..);
         Some(paths.map(|path| (path.clone(), self.nodes.get(path).map(CachedNode::data))).collect())
     }
 
     fn count_change(&mut self, path: &str) {
-        self.changes += 1;
-        if let Some(recent) = &mut self.recent {
+        self.change_count += 1;
+        if let Some(recent) = &mut self.recently_changed_paths {
             if recent.len() == MAX_RECENT_CHANGES {
                 recent.pop_front();
             }
@@ -104,12 +106,12 @@ impl Tree {
         }
     }
 
-    fn send(&mut self, event: &CacheEvent) {
+    fn notify_listeners(&mut self, event: &CacheEvent) {
         self.listeners.retain(|listener| listener.send(event.clone()).is_ok());
     }
 
     /// Whether the stored data of a node has the version that `stat` describes.
-    pub(super) fn has_data(&self, path: &str, stat: &Stat) -> bool {
+    pub(super) fn has_same_data(&self, path: &str, stat: &Stat) -> bool {
         self.nodes.get(path).is_some_and(|node| is_same_data(&node.stat(), stat))
     }
 
@@ -131,7 +133,7 @@ impl Tree {
             Some((_, before)) => CacheEvent::Changed { path, before: before.data(), node },
             None => CacheEvent::Created { path, node },
         };
-        self.send(&event);
+        self.notify_listeners(&event);
     }
 
     pub(super) fn remove(&mut self, path: &str) {
@@ -144,20 +146,23 @@ impl Tree {
             history.remove(&before.path(), before.stat());
         }
         if !self.listeners.is_empty() {
-            self.send(&CacheEvent::Deleted { path: before.path(), before: before.data() });
+            self.notify_listeners(&CacheEvent::Deleted {
+                path: before.path(),
+                before: before.data(),
+            });
         }
     }
 
     /// Removes all stored children of `path` that are not in `names`, with their descendants.
-    pub(super) fn keep_children(&mut self, path: &str, names: &ChildNames) {
-        let gone = self.nodes.below_missing_children(path, names);
+    pub(super) fn retain_children(&mut self, path: &str, names: &ChildNames) {
+        let gone = self.nodes.paths_in_deleted_subtrees(path, names);
         // Remove children before their parents.
         gone.iter().rev().for_each(|path| self.remove(path));
     }
 
     /// Removes a node and everything below it, because it does not exist or is skipped.
     pub(super) fn remove_subtree(&mut self, path: &str) {
-        self.keep_children(path, &ChildNames::default());
+        self.retain_children(path, &ChildNames::default());
         self.remove(path);
     }
 
@@ -167,7 +172,7 @@ impl Tree {
     }
 
     /// Removes the nodes that no longer exist, children before their parents.
-    pub(super) fn keep_only(&mut self, exists: impl Fn(&str) -> bool) {
+    pub(super) fn retain_nodes(&mut self, exists: impl Fn(&str) -> bool) {
         let paths = self.nodes.iter().map(CachedNode::path);
         let gone = paths.filter(|path| !exists(path)).collect();
         self.remove_all(&gone);
@@ -181,9 +186,9 @@ impl Tree {
     }
 
     /// Notes that all nodes changed by transactions up to `zxid` have been read.
-    pub(super) fn complete_up_to(&mut self, zxid: i64) {
+    pub(super) fn settle_up_to(&mut self, zxid: i64) {
         if let Some(history) = &mut self.history {
-            history.complete_up_to(zxid);
+            history.settle_up_to(zxid);
         }
     }
 
@@ -214,38 +219,40 @@ impl Tree {
     pub(super) fn end(&mut self, error: Error) {
         self.is_fresh = false;
         self.listeners.clear();
-        self.ended = Some(error);
+        self.end_error = Some(error);
     }
 
-    /// Returns what `find` returns, or else why the tree gets no more updates.
+    /// Returns the result of `find`. If that is `None` and the updates have ended, returns the
+    /// error that ended them.
     pub(crate) fn find_or_end<T>(
         &mut self,
         call: &Call<'_>,
         find: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<Result<T>> {
         let found = find(self).map(Ok);
-        found.or_else(|| self.ended.clone().map(|error| Err(error.with_at(call.at()))))
+        found.or_else(|| self.end_error.clone().map(|error| Err(error.with_at(call.at()))))
     }
 
-    /// Returns the last connection whose events were read, unless an announced change is unread.
-    pub(crate) fn fresh_on(&self) -> Option<u64> {
-        let has_no_event = self.queue.as_ref().is_some_and(|queue| !queue.has_news());
-        if self.is_fresh && has_no_event { Some(self.connection) } else { None }
+    /// Returns the connection on which the tree is up to date, or `None` if a watch event is
+    /// unprocessed.
+    pub(crate) fn fresh_connection(&self) -> Option<u64> {
+        let has_no_event = self.watch_events.as_ref().is_some_and(|queue| !queue.has_news());
+        if self.is_fresh && has_no_event { Some(self.last_fresh_connection) } else { None }
     }
 
-    /// Notes that the nodes of all events on `connection` have been read so far.
+    /// Notes that every event that has arrived on `connection` is processed.
     pub(super) fn note_fresh(&mut self, zxid: i64, connection: u64) {
         self.is_fresh = true;
-        self.connection = connection;
-        self.complete_up_to(zxid);
+        self.last_fresh_connection = connection;
+        self.settle_up_to(zxid);
         self.note_filled();
     }
 }
 
 impl Waitable<Tree> {
-    /// Whether every change announced so far has been read, and `client` is connected.
+    /// Whether `client` is connected, and every watch event so far is processed.
     pub(crate) fn is_fresh(&self, client: &Client) -> bool {
-        is_current(client, || self.lock().fresh_on())
+        is_current(client, || self.lock().fresh_connection())
     }
 
     /// Returns what `find` returns now. Fails instead of `None` if the tree gets no more updates.
@@ -257,7 +264,7 @@ impl Waitable<Tree> {
     ) -> Result<Option<T>> {
         target.client.check_fork(op, &target.path)?;
         let mut tree = self.lock();
-        match (find(&mut tree), &tree.ended) {
+        match (find(&mut tree), &tree.end_error) {
             (None, Some(error)) => Err(error.clone().with_at(At::new(op, &*target.path))),
             (found, _) => Ok(found),
         }
@@ -278,5 +285,5 @@ impl Waitable<Tree> {
     }
 }
 
-/// How many changes are remembered by their paths.
+/// How many changed paths the tree remembers for `changed_since`.
 const MAX_RECENT_CHANGES: usize = 256;

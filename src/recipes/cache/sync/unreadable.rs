@@ -38,15 +38,16 @@ impl UnreadableNodes {
         !self.paths.is_empty() && self.paths.remove(path)
     }
 
-    /// Whether one of the nodes is above `path`.
-    pub(super) fn is_above(&self, path: &str) -> bool {
+    /// Whether an ancestor of `path` is unreadable.
+    pub(super) fn has_ancestor_of(&self, path: &str) -> bool {
         !self.paths.is_empty()
             && successors(path::parent(path), |above| path::parent(above))
                 .any(|above| self.paths.contains(above))
     }
 
-    /// Returns the nodes to read again now, and schedules the next retry.
-    pub(super) fn due(&mut self, now: Instant) -> Vec<Arc<str>> {
+    /// If a retry is due, returns all unreadable nodes and schedules the next retry. Otherwise
+    /// returns no nodes.
+    pub(super) fn start_retry_if_due(&mut self, now: Instant) -> Vec<Arc<str>> {
         if self.retry_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
@@ -65,20 +66,20 @@ mod tests {
         let mut nodes = UnreadableNodes::default();
         let one = Arc::from("/a");
         let other = Arc::from("/b");
-        assert!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.max).is_empty());
+        assert!(nodes.start_retry_if_due(Instant::now() + UNREADABLE_BACKOFF.max).is_empty());
         assert!(nodes.add(&one) && !nodes.add(&one));
-        assert!(nodes.due(Instant::now()).is_empty());
+        assert!(nodes.start_retry_if_due(Instant::now()).is_empty());
         let mut now = Instant::now();
         for backoff in [1, 2, 4, 8, 16, 30, 30] {
             now += Duration::from_secs(backoff);
-            assert_eq!(nodes.due(now).len(), 1, "after {backoff} s");
-            assert!(nodes.due(now).is_empty());
+            assert_eq!(nodes.start_retry_if_due(now).len(), 1, "after {backoff} s");
+            assert!(nodes.start_retry_if_due(now).is_empty());
             nodes.add(&one);
         }
         assert!(nodes.add(&other));
-        assert_eq!(nodes.due(Instant::now() + UNREADABLE_BACKOFF.first).len(), 2);
+        assert_eq!(nodes.start_retry_if_due(Instant::now() + UNREADABLE_BACKOFF.first).len(), 2);
         assert!(nodes.remove("/a") && nodes.remove("/b") && !nodes.remove("/b"));
-        assert!(nodes.due(now + UNREADABLE_BACKOFF.max * 2).is_empty());
+        assert!(nodes.start_retry_if_due(now + UNREADABLE_BACKOFF.max * 2).is_empty());
         assert_eq!(nodes.retry_at, None);
     }
 }
