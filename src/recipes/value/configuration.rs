@@ -13,7 +13,7 @@ use crate::io::logging::{Label, client_log};
 use crate::proto::code::Code;
 use crate::recipes::common::freshness::Freshness;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::watch::callback::{CallbackWatch, EndsAt};
+use crate::recipes::watch::callback::{CallbackWatch, FatalErrors};
 use crate::recipes::watch::node_watch::DataWatch;
 use crate::recipes::watch::snapshot::{Data, Mark, NodeData};
 use crate::recipes::watch::subscription::Subscription;
@@ -58,14 +58,14 @@ pub struct Configuration<T> {
     shared: Arc<SharedConfiguration<T>>,
     watch: Arc<WatchGuard>,
     path: Arc<str>,
-    /// Keeps the client alive, which the watch's callback does not.
+    /// Keeps the client alive. The watch itself does not.
     client: Client,
     /// Whether a deprecated constructor created this handle. Then a callback stays registered when
     /// its subscription is dropped.
     is_legacy: bool,
 }
 
-/// Stops the watch that updates the value when it is dropped.
+/// Owns the watch that updates the value. Dropping the guard stops the watch.
 struct WatchGuard(Arc<CallbackWatch<Data>>);
 
 impl Drop for WatchGuard {
@@ -183,7 +183,8 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             label: client.label().clone(),
         });
 
-        // The first watch shows whether the value is fresh, until the callback has its own watch.
+        // Keep the watch of the first read until the callback has set its own watch. Until then, it
+        // shows whether the value is fresh.
         let mut first_watch = watch.0.take_watch();
         let updated = shared.clone();
         let on_read = move |node: Result<Option<NodeData>>| {
@@ -197,12 +198,12 @@ impl<T: Send + Sync + 'static> Configuration<T> {
                 updated.freshness.publish();
                 return;
             }
-            let node = node.map_err(problem_of);
+            let node = node.map_err(problem_from_error);
             updated.update(node.and_then(|node| parse_catching_panic(node, &mut read)));
         };
-        let ends_at = EndsAt { no_node: false, large_reply: false };
+        let fatal_errors = FatalErrors { no_node: false, large_reply: false };
         let watch =
-            CallbackWatch::<Data>::start(client, path, ends_at, freshness, Box::new(on_read))?;
+            CallbackWatch::<Data>::start(client, path, fatal_errors, freshness, Box::new(on_read))?;
         Ok(Self {
             shared,
             watch: Arc::new(WatchGuard(watch)),
@@ -229,24 +230,26 @@ impl<T: Send + Sync + 'static> Configuration<T> {
             return Some(ConfigurationProblem::Ended(forked));
         }
         let state = self.shared.state.lock();
-        if state.problem.is_none() && !self.watch.0.is_current() {
+        if state.problem.is_none() && !self.watch.0.is_fresh_or_updating() {
             return Some(ConfigurationProblem::Stale);
         }
         state.problem.clone()
     }
 
-    /// Whether the client is connected and has read every change announced so far. During an outage
-    /// that the client has not noticed yet, this still returns true. It says nothing about what was
-    /// read: the node may be missing, or its data refused; see [`problem`](Self::problem).
+    /// Whether the client is connected and has read every change that a watch event has reported.
+    /// During an outage that the client has not noticed yet, this still returns true. It says
+    /// nothing about what was read: the node may be missing, or its data refused; see
+    /// [`problem`](Self::problem).
     ///
-    /// After a write or a [`sync`](Client::sync) of this client, a fresh configuration has read it.
+    /// If the configuration is fresh after this client's write or [`sync`](Client::sync), it has
+    /// read every change up to that request.
     pub fn is_fresh(&self) -> bool {
         self.watch.0.is_fresh()
     }
 
     /// Waits up to `timeout` for a good value other than `known`.
     ///
-    /// Returns `None` if there was none, or as soon as the client is closed;
+    /// Returns `None` if no such value arrives in time, or as soon as the client is closed;
     /// [`problem`](Self::problem) shows which. Do not call this on the event thread, because that
     /// thread updates the value.
     pub fn wait_change(&self, known: &Arc<T>, timeout: Duration) -> Option<Arc<T>> {
@@ -353,7 +356,7 @@ fn read_first(watch: &DataWatch, client: &Client, may_start_unread: bool) -> Res
 }
 
 /// Converts an error that the watch has reported.
-fn problem_of(error: Error) -> ConfigurationProblem {
+fn problem_from_error(error: Error) -> ConfigurationProblem {
     if matches!(error, Error::TooLarge { .. }) || error.code() == Some(Code::NoAuth) {
         ConfigurationProblem::Unreadable(error)
     } else {

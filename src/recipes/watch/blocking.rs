@@ -24,8 +24,8 @@ use crate::recipes::watch::snapshot::{Mark, WatchedPart};
 pub(crate) struct BlockingWatch<S: WatchedPart> {
     pub(crate) target: Target,
     /// Fails with `NoNode` instead of waiting for the node to be created.
-    pub(crate) existing: bool,
-    /// `None` while a thread has taken it out. One thread reads at a time, and the other threads
+    pub(crate) requires_node: bool,
+    /// `None` while a thread uses the value. One thread reads at a time, and the other threads
     /// wait.
     last_read: Arc<Waitable<Option<LastRead>>>,
     /// Kept outside `last_read`, because a waiting thread has taken that value out.
@@ -40,10 +40,10 @@ struct LastRead {
     /// `None` before the first read.
     reread: Option<Reread>,
     /// Identifies the state that was returned last. `Some(None)` stands for a missing node.
-    delivered: Option<Option<Mark>>,
-    /// Whether the last read has found a state that was not returned, because `wait_settled` ended
-    /// first.
-    is_undelivered: bool,
+    delivered_mark: Option<Option<Mark>>,
+    /// Whether the last read found a new state that no caller has got yet. This stays true if
+    /// `wait_settled` fails before the state has settled.
+    has_undelivered_state: bool,
 }
 
 impl<S: WatchedPart> BlockingWatch<S> {
@@ -55,7 +55,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         let last_read = Arc::new(Waitable::new(Some(LastRead::default())));
         Ok(Self {
             target,
-            existing: false,
+            requires_node: false,
             last_read,
             freshness: Arc::default(),
             part: PhantomData,
@@ -69,7 +69,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                 loop {
                     last_read.await_change(call)?;
                     let (state, mark) = self.read(last_read, call)?;
-                    if self.deliver(last_read, mark) {
+                    if self.note_delivered(last_read, mark) {
                         return Ok(state);
                     }
                 }
@@ -87,7 +87,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                     return Ok(None);
                 }
                 let (state, mark) = self.read(last_read, call)?;
-                Ok(if self.deliver(last_read, mark) { Some(state) } else { None })
+                Ok(if self.note_delivered(last_read, mark) { Some(state) } else { None })
             })
         });
         tried.map(Option::flatten)
@@ -118,7 +118,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                             settled = Deadline::after(quiet);
                         }
                     }
-                    if self.deliver(last_read, mark) {
+                    if self.note_delivered(last_read, mark) {
                         return Ok(state);
                     }
                 }
@@ -136,7 +136,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         // reread.
         let _last = last_read.watch.take();
         let read = self.read_in_one_session(last_read, call);
-        if read.is_err() || last_read.is_undelivered {
+        if read.is_err() || last_read.has_undelivered_state {
             self.freshness.clear();
         } else {
             self.freshness.publish();
@@ -145,11 +145,11 @@ impl<S: WatchedPart> BlockingWatch<S> {
     }
 
     /// Records this state as returned. Returns whether it differs from the previous state.
-    fn deliver(&self, last_read: &mut LastRead, mark: Option<Mark>) -> bool {
+    fn note_delivered(&self, last_read: &mut LastRead, mark: Option<Mark>) -> bool {
         self.freshness.publish();
-        last_read.is_undelivered = false;
-        let before = last_read.delivered.replace(mark);
-        before != last_read.delivered
+        last_read.has_undelivered_state = false;
+        let before = last_read.delivered_mark.replace(mark);
+        before != last_read.delivered_mark
     }
 
     /// Takes the watch that the last read has set.
@@ -180,7 +180,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                     connection,
                     Instant::now(),
                 ));
-                last_read.is_undelivered = last_read.delivered.as_ref() != Some(&mark);
+                last_read.has_undelivered_state = last_read.delivered_mark.as_ref() != Some(&mark);
                 return Ok((state, mark));
             }
         }
@@ -191,7 +191,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         loop {
             match call.watch(&self.target.client, |watcher| S::read(path, watcher)) {
                 Ok((reply, watch)) => return Ok((Some(S::state(reply)), watch)),
-                Err(error) if error.is_no_node() && !self.existing => {}
+                Err(error) if error.is_no_node() && !self.requires_node => {}
                 Err(error) => return Err(error),
             }
             if let (Existence::Absent, Some(watch)) =
@@ -204,21 +204,21 @@ impl<S: WatchedPart> BlockingWatch<S> {
 }
 
 impl LastRead {
-    /// Returns the watch and the schedule of the state that was returned last. `None` if the node
-    /// has to be read first.
-    fn watched(&self) -> Option<(&Watch, Reread)> {
-        if self.is_undelivered { None } else { self.watch.as_ref().zip(self.reread) }
+    /// Returns the watch on the last returned state, and the schedule for rereading that state.
+    /// `None` if the node has to be read first.
+    fn watch_and_schedule(&self) -> Option<(&Watch, Reread)> {
+        if self.has_undelivered_state { None } else { self.watch.as_ref().zip(self.reread) }
     }
 
     /// Whether the state that was returned last needs no new read.
     fn is_unchanged(&self, client: &Client) -> bool {
-        let Some((watch, reread)) = self.watched() else { return false };
+        let Some((watch, reread)) = self.watch_and_schedule() else { return false };
         client.scope().reread_reason(&reread, watch.has_news()).is_none()
     }
 
     /// Waits until the node has to be read.
     fn await_change(&self, call: &Call<'_>) -> Result<()> {
-        if let Some((watch, reread)) = self.watched() {
+        if let Some((watch, reread)) = self.watch_and_schedule() {
             call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
         }
         Ok(())
@@ -231,7 +231,7 @@ impl<S: WatchedPart> Clone for BlockingWatch<S> {
         let last_read = self.last_read.clone();
         Self {
             target,
-            existing: self.existing,
+            requires_node: self.requires_node,
             last_read,
             freshness: self.freshness.clone(),
             part: PhantomData,

@@ -42,7 +42,7 @@ pub(crate) type NodeCallback<S> = Box<dyn FnMut(Result<Option<<S as WatchedPart>
 
 /// Which errors end a callback, besides the end of the client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EndsAt {
+pub(crate) struct FatalErrors {
     /// `NoNode`. Otherwise the watch waits for the node to be created.
     pub(crate) no_node: bool,
     /// [`Error::TooLarge`]. Otherwise the watch tries again, as after `NoAuth`.
@@ -53,26 +53,26 @@ pub(crate) struct CallbackWatch<S: WatchedPart> {
     /// Does not keep the client alive.
     client: Client,
     path: Box<str>,
-    ends_at: EndsAt,
+    fatal_errors: FatalErrors,
     is_stopped: AtomicBool,
     freshness: Arc<Freshness>,
     inner: Mutex<CallbackState<S>>,
 }
 
 struct CallbackState<S: WatchedPart> {
-    armed: Option<ArmedWatch>,
+    server_watch: Option<ArmedWatch>,
     /// Compares the state after each reconnect, because the watch does not report a restore.
-    listener: Option<StateListener>,
+    state_listener: Option<StateListener>,
     /// Whether the request that sets the watch, or the `sync` before it, is in flight.
     is_reading: bool,
     pacer: RetryPacer,
     /// The backoff before the next read, while the node is unreadable. Otherwise zero.
     unreadable_backoff: Duration,
-    delivered: Option<LastDelivery>,
+    last_delivery: Option<LastDelivery>,
     /// When to compare the state with the servers, and in which session it was read.
     reread: Reread,
-    /// The last connection that the event thread was notified of. The replies on a connection
-    /// follow its notification.
+    /// The number of the latest connection that the event thread knows of. That thread learns of a
+    /// connection before it gets any reply from that connection.
     connection: u64,
     /// `None` while the callback runs, and after the end.
     callback: Option<NodeCallback<S>>,
@@ -81,52 +81,53 @@ struct CallbackState<S: WatchedPart> {
 /// What the callback was called with last.
 #[derive(Debug, PartialEq, Eq)]
 enum LastDelivery {
-    /// No node, or a node.
+    /// The mark of the node's state, or `None` if the node did not exist.
     State(Option<Mark>),
     /// The node cannot be read for now.
-    Refused,
+    Unreadable,
 }
 
 impl<S: WatchedPart> CallbackWatch<S> {
-    /// Reads the node, and calls the callback with the result first. The callback may publish a
-    /// state in `freshness` before it returns.
+    /// Starts to read the node. The first call of the callback gets the result. The callback may
+    /// publish a state in `freshness` before it returns.
     pub(crate) fn start(
         client: &Client,
         path: &str,
-        ends_at: EndsAt,
+        fatal_errors: FatalErrors,
         freshness: Arc<Freshness>,
         callback: NodeCallback<S>,
     ) -> Result<Arc<Self>> {
         let watch = Arc::new(Self {
             client: client.non_owning(),
             path: path.into(),
-            ends_at,
+            fatal_errors,
             is_stopped: AtomicBool::new(false),
             freshness,
             inner: Mutex::new(CallbackState {
                 connection: 0,
-                armed: None,
-                listener: None,
+                server_watch: None,
+                state_listener: None,
                 is_reading: true,
                 pacer: RetryPacer::default(),
                 unreadable_backoff: Duration::ZERO,
-                delivered: None,
+                last_delivery: None,
                 reread: client.scope().schedule_reread(WatchCoverage::ChangesAndReconnects),
                 callback: Some(callback),
             }),
         });
         let weak = Arc::downgrade(&watch);
-        let listener = client.add_listener(move |state| match weak.upgrade() {
+        let state_listener = client.add_listener(move |state| match weak.upgrade() {
             Some(watch) if state.is_connected() => watch.after_reconnect(),
             _ => {}
         });
-        watch.inner.lock().listener = Some(listener);
+        watch.inner.lock().state_listener = Some(state_listener);
         watch.note_connection();
         watch.submit_read()?;
         let weak = Arc::downgrade(&watch);
-        let check = move || weak.upgrade().is_some_and(|watch| watch.check());
-        // If the event thread has ended, the callback is called for the last time.
-        let _ = watch.client.shared().events.send(Event::Repeat(Box::new(check)));
+        let compare_if_due = move || weak.upgrade().is_some_and(|watch| watch.compare_if_due());
+        // Ignore a failed send: it means that the event thread has ended, and the callback then
+        // gets its last call anyway.
+        let _ = watch.client.shared().events.send(Event::Repeat(Box::new(compare_if_due)));
         Ok(watch)
     }
 
@@ -135,7 +136,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
     }
 
     /// See [`Freshness::is_fresh_or_updating`].
-    pub(crate) fn is_current(&self) -> bool {
+    pub(crate) fn is_fresh_or_updating(&self) -> bool {
         self.freshness.is_fresh_or_updating(&self.client)
     }
 
@@ -143,8 +144,8 @@ impl<S: WatchedPart> CallbackWatch<S> {
         self.is_stopped.store(true, Ordering::SeqCst);
         let mut inner = self.inner.lock();
         // While the read is in flight, its watch cannot be removed yet. `note_reply` removes it.
-        let armed = if inner.is_reading { None } else { inner.armed.take() };
-        let to_drop = (armed, inner.callback.take(), inner.listener.take());
+        let server_watch = if inner.is_reading { None } else { inner.server_watch.take() };
+        let to_drop = (server_watch, inner.callback.take(), inner.state_listener.take());
         // Release the lock first, because dropping the caller's callback may run any code.
         drop(inner);
         drop(to_drop);
@@ -152,10 +153,10 @@ impl<S: WatchedPart> CallbackWatch<S> {
 
     /// Compares the state with the servers if that is due. Does not wait. Returns false once the
     /// watch has ended.
-    fn check(self: &Arc<Self>) -> bool {
+    fn compare_if_due(self: &Arc<Self>) -> bool {
         let is_due = self.client.scope().reread_reason(&self.inner.lock().reread, false).is_some();
         if is_due && self.client.state().is_connected() {
-            self.compare();
+            self.compare_stat();
         }
         !self.is_stopped()
     }
@@ -163,7 +164,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
     /// Finds out whether the servers were restored from a backup. Does not wait.
     fn after_reconnect(self: &Arc<Self>) {
         self.note_connection();
-        if S::HAS_CHANGE_TIME { self.compare() } else { self.read() }
+        if S::HAS_CHANGE_TIME { self.compare_stat() } else { self.read() }
     }
 
     fn note_connection(&self) {
@@ -172,7 +173,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
     }
 
     /// Reads the node again if its stat differs from what was delivered. Does not wait.
-    fn compare(self: &Arc<Self>) {
+    fn compare_stat(self: &Arc<Self>) {
         let mut inner = self.inner.lock();
         if inner.is_reading || self.is_stopped() {
             return;
@@ -203,7 +204,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
     /// Whether the node differs from what was delivered.
     fn differs_from_delivered(&self, found: &Result<Option<Stat>>) -> bool {
         let inner = self.inner.lock();
-        let is_known = match (&inner.delivered, found) {
+        let is_known = match (&inner.last_delivery, found) {
             (Some(LastDelivery::State(Some(mark))), Ok(Some(stat))) => S::matches_stat(mark, stat),
             (Some(LastDelivery::State(None)), Ok(None)) => true,
             // Newer servers refuse `exists` for a node that may not be read.
@@ -273,8 +274,8 @@ impl<S: WatchedPart> CallbackWatch<S> {
         self.submit(S::read(&self.path, watcher), move |reply| on_reply.on_read(reply, events))
     }
 
-    /// Submits a read with a watch. The lock is held meanwhile: the event thread must find the new
-    /// watch when it handles the reply.
+    /// Submits a read with a watch. Holds the lock until the watch is stored, so that the event
+    /// thread finds the watch when it handles the reply.
     fn submit<O: Operation>(
         &self,
         read: O,
@@ -284,9 +285,9 @@ impl<S: WatchedPart> CallbackWatch<S> {
         if self.is_stopped() {
             return Ok(());
         }
-        let before = inner.armed.take();
+        let before = inner.server_watch.take();
         let delay = self.next_delay(&mut inner);
-        inner.armed = Background::submit_with(&self.client, delay, read, done)?;
+        inner.server_watch = Background::submit_with(&self.client, delay, read, done)?;
         inner.is_reading = true;
         drop(inner);
         drop(before);
@@ -305,7 +306,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
                 let mark = S::mark(&state);
                 self.deliver(Ok(Some(state)), LastDelivery::State(Some(mark)), Some(events));
             }
-            Err(error) if error.is_no_node() && !self.ends_at.no_node => {
+            Err(error) if error.is_no_node() && !self.fatal_errors.no_node => {
                 self.await_creation();
             }
             Err(error) => self.on_error(error),
@@ -337,7 +338,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
             // Send the next read first, because a callback that panics ends this step.
             error if self.is_unreadable_for_now(&error) => {
                 self.read();
-                self.deliver(Err(error), LastDelivery::Refused, None);
+                self.deliver(Err(error), LastDelivery::Unreadable, None);
             }
             error => self.end(error),
         }
@@ -346,11 +347,11 @@ impl<S: WatchedPart> CallbackWatch<S> {
     /// Whether the node cannot be read now, but perhaps later.
     fn is_unreadable_for_now(&self, error: &Error) -> bool {
         let is_large = matches!(error, Error::TooLarge { .. });
-        error.code() == Some(Code::NoAuth) || (is_large && !self.ends_at.large_reply)
+        error.code() == Some(Code::NoAuth) || (is_large && !self.fatal_errors.large_reply)
     }
 
-    /// Calls the callback, unless it has this state already. `events` belongs to the watch that the
-    /// read has set.
+    /// Calls the callback, unless its last call had the same state. `events` belongs to the watch
+    /// that the read has set.
     fn deliver(
         &self,
         state: Result<Option<S::State>>,
@@ -360,11 +361,11 @@ impl<S: WatchedPart> CallbackWatch<S> {
         let mut inner = self.inner.lock();
         let connection = inner.connection;
         self.freshness.prepare(events.map(|events| StateRead { events, connection }));
-        if inner.delivered.as_ref() == Some(&mark) {
+        if inner.last_delivery.as_ref() == Some(&mark) {
             return self.freshness.publish();
         }
         let Some(mut callback) = inner.callback.take() else { return };
-        inner.delivered = Some(mark);
+        inner.last_delivery = Some(mark);
         drop(inner);
         // A callback that panics is called again the next time, as other callbacks are.
         let ran = catch_unwind(AssertUnwindSafe(|| callback(state)));
@@ -392,9 +393,9 @@ impl<S: WatchedPart> CallbackWatch<S> {
             }
             _ => Duration::ZERO,
         };
-        let armed = if self.is_stopped() { inner.armed.take() } else { None };
+        let server_watch = if self.is_stopped() { inner.server_watch.take() } else { None };
         drop(inner);
-        drop(armed);
+        drop(server_watch);
     }
 
     /// Calls the callback for the last time.

@@ -38,8 +38,8 @@
 //! # What they do not promise
 //! * Every intermediate state: two writes in quick succession may be delivered as one.
 //! * To report changes at once while this client has no permission to read the node: servers since
-//!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They
-//!   also use up the watch on the server, so the next change may be as late.
+//!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They also
+//!   consume the watch on the server, so the next change may be up to 30 s late too.
 //!
 //! # Layout
 //! These watches create no nodes. They correspond to Kazoo's watchers of the same names.

@@ -8,7 +8,7 @@ use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::watch::blocking::BlockingWatch;
-use crate::recipes::watch::callback::{CallbackWatch, EndsAt};
+use crate::recipes::watch::callback::{CallbackWatch, FatalErrors};
 use crate::recipes::watch::snapshot::{Children, Data, NodeChildren, NodeData};
 use crate::recipes::watch::subscription::Subscription;
 use crate::recipes::watch::try_recv::TryRecv;
@@ -32,7 +32,7 @@ macro_rules! node_watch {
             /// Makes the watch fail with [`Code::NoNode`](crate::Code::NoNode) if the node does not
             /// exist, instead of waiting for it to be created.
             pub fn existing(mut self) -> Self {
-                self.0.existing = true;
+                self.0.requires_node = true;
                 self
             }
 
@@ -92,9 +92,9 @@ macro_rules! node_watch {
                 self.0.wait_settled(quiet, timeout)
             }
 
-            /// Whether the client is connected, and no change was announced since the state that
-            /// was returned last. It is false before the first state, and after a change or a
-            /// reconnect until [`recv`](Self::recv) or one of its forms has read the node. During
+            /// Whether the client is connected, and no watch event has arrived since the last state
+            /// was returned. It is false before the first state. After a change or a reconnect, it
+            /// is false until [`recv`](Self::recv) or one of its variants has read the node. During
             /// an outage that the client has not noticed yet, it is still true.
             ///
             /// For a callback, ask its [`Subscription`].
@@ -126,11 +126,12 @@ macro_rules! node_watch {
             ) -> Result<Subscription> {
                 let client = &self.0.target.client;
                 let path = self.path();
-                let ends_at = EndsAt { no_node: self.0.existing, large_reply: true };
+                let fatal_errors = FatalErrors { no_node: self.0.requires_node, large_reply: true };
                 let callback = Box::new(callback);
                 let freshness = Arc::default();
-                let watch =
-                    CallbackWatch::<$snapshot>::start(client, path, ends_at, freshness, callback)?;
+                let watch = CallbackWatch::<$snapshot>::start(
+                    client, path, fatal_errors, freshness, callback,
+                )?;
                 let freshness_source = watch.clone();
                 Ok(Subscription::new(path, move || freshness_source.is_fresh(), move || watch.stop()))
             }

@@ -21,41 +21,41 @@ pub(crate) trait WatchedPart: Send + Sync + 'static {
 
     fn mark(state: &Self::State) -> Mark;
 
-    /// Whether the node with this stat is still in the state with this mark.
+    /// Whether `stat` shows that the node is still in the state that `mark` identifies.
     fn matches_stat(mark: &Mark, stat: &Stat) -> bool;
 }
 
 /// Identifies a state of a node: two reads with equal marks have read the same state.
 ///
-/// Each zxid comes with its time or, for the children, their version. The zxid alone is not enough:
-/// servers that have lost their data use it again.
+/// Each zxid comes with its time or, for the children, their version. A zxid alone is not enough:
+/// servers that have lost their data reuse zxids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     /// The czxid and ctime, which differ if the node is deleted and created again.
-    created: (i64, i64),
+    creation_stamp: (i64, i64),
     /// The mzxid and mtime. For children, the pzxid and cversion.
-    changed: (i64, i64),
-    /// The names of the children, since `pzxid` stops changing once the parent has counted 2^31 of
-    /// them. Empty for data.
+    change_stamp: (i64, i64),
+    /// The names of the children; empty in a mark of data. They are needed because `pzxid` stops
+    /// changing once the parent has counted 2^31 children.
     names: Vec<String>,
 }
 
 impl Mark {
     pub(crate) fn of_data(stat: &Stat) -> Self {
-        let created = (stat.czxid, stat.ctime_ms);
-        let changed = (stat.mzxid, stat.mtime_ms);
-        Self { created, changed, names: Vec::new() }
+        let creation_stamp = (stat.czxid, stat.ctime_ms);
+        let change_stamp = (stat.mzxid, stat.mtime_ms);
+        Self { creation_stamp, change_stamp, names: Vec::new() }
     }
 
     /// Returns the mark of the children, without their names.
     fn of_children(stat: &Stat) -> Self {
-        Self { changed: (stat.pzxid, stat.cversion.into()), ..Self::of_data(stat) }
+        Self { change_stamp: (stat.pzxid, stat.cversion.into()), ..Self::of_data(stat) }
     }
 }
 
 /// Whether both stats belong to one node, which was not deleted in between.
 pub(crate) fn is_same_node(one: &Stat, other: &Stat) -> bool {
-    Mark::of_data(one).created == Mark::of_data(other).created
+    Mark::of_data(one).creation_stamp == Mark::of_data(other).creation_stamp
 }
 
 /// Whether both stats belong to one node, whose data was not set in between.
@@ -132,6 +132,6 @@ impl WatchedPart for Children {
 
     fn matches_stat(mark: &Mark, stat: &Stat) -> bool {
         let now = Mark::of_children(stat);
-        (mark.created, mark.changed) == (now.created, now.changed)
+        (mark.creation_stamp, mark.change_stamp) == (now.creation_stamp, now.change_stamp)
     }
 }

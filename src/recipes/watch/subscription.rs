@@ -6,26 +6,27 @@ use std::fmt;
 /// not interrupt a call that is running.
 #[must_use = "dropping it removes the callback"]
 pub struct Subscription {
-    end: Box<dyn Fn() + Send + Sync>,
+    unsubscribe: Box<dyn Fn() + Send + Sync>,
     is_fresh: Box<dyn Fn() -> bool + Send + Sync>,
     path: Box<str>,
 }
 
 impl Subscription {
-    /// `end` removes the callback.
+    /// `unsubscribe` removes the callback.
     pub(crate) fn new(
         path: &str,
         is_fresh: impl Fn() -> bool + Send + Sync + 'static,
-        end: impl Fn() + Send + Sync + 'static,
+        unsubscribe: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        Self { end: Box::new(end), is_fresh: Box::new(is_fresh), path: path.into() }
+        Self { unsubscribe: Box::new(unsubscribe), is_fresh: Box::new(is_fresh), path: path.into() }
     }
 
-    /// Whether the client is connected, and the callback has returned from every change announced
-    /// so far. During an outage that the client has not noticed yet, this still returns true.
+    /// Whether the client is connected, and the callback has finished handling every change that a
+    /// watch event has reported. During an outage that the client has not noticed yet, this still
+    /// returns true.
     ///
-    /// The subscription of a [`Configuration`](crate::recipes::Configuration) returns what
-    /// [its own method](crate::recipes::Configuration::is_fresh) does.
+    /// For a [`Configuration`](crate::recipes::Configuration), this returns the same as
+    /// [`Configuration::is_fresh`](crate::recipes::Configuration::is_fresh).
     pub fn is_fresh(&self) -> bool {
         (self.is_fresh)()
     }
@@ -33,7 +34,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        (self.end)();
+        (self.unsubscribe)();
     }
 }
 
