@@ -1,4 +1,4 @@
-//! Requests to a holder to release its lock.
+//! Revocation: another client asks the holder of a lock to release it.
 //!
 //! ```text
 //! <path>/<the holder's node>      its data becomes __REVOKE__
@@ -39,7 +39,7 @@ pub struct Revocation {
     session: Session,
     /// The path of the holder's node.
     path: String,
-    deletion: Arc<DeletedFlag>,
+    node_deleted: Arc<DeletedFlag>,
     watch: Watch,
     is_requested: bool,
     /// When to read the node again without an event.
@@ -50,15 +50,15 @@ impl Revocation {
     /// Reads the node and sets a watch.
     pub(crate) fn new(held: &HeldNode, path: &str) -> Result<Self> {
         let session = &held.session;
-        let deletion = held.deletion().clone();
+        let node_deleted = held.deletion().clone();
         let call = session.new_call("revocation", path).retry_until_deadline();
         let (watch, is_requested) =
-            call.run(|call| read_request(session, path, &deletion, call))?;
+            call.run(|call| read_revocation_request(session, path, &node_deleted, call))?;
         held.set_stop_signal(Arc::new(RevokeSignal::new(session, path, is_requested)));
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
-            deletion,
+            node_deleted,
             watch,
             is_requested,
             reread: session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
@@ -91,7 +91,7 @@ impl Revocation {
         session.new_call(op, &path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
             while !self.is_requested {
                 let has_read = self.wait_and_read(until, &call.interrupted_by(&session));
-                // The caller learns of a loss here, even if no server flags.
+                // Report a lost lock here, even if no server answers.
                 if session.loss().is_some() {
                     return Err(call.error(RecipeError::NotHeld));
                 }
@@ -115,7 +115,12 @@ impl Revocation {
         // After an event, the read gets a whole call timeout, even if the wait is almost over.
         let deadline =
             if has_event { self.session.call_deadline() } else { Deadline::after(REREAD_TIMEOUT) };
-        match read_request(&self.session, &self.path, &self.deletion, &call.until(deadline)) {
+        match read_revocation_request(
+            &self.session,
+            &self.path,
+            &self.node_deleted,
+            &call.until(deadline),
+        ) {
             Ok((watch, is_requested)) => {
                 self.watch = watch;
                 self.is_requested = is_requested;
@@ -129,29 +134,29 @@ impl Revocation {
 }
 
 /// Reads and watches the holder's node. Also returns whether the node contains the request.
-fn read_request(
+fn read_revocation_request(
     session: &Session,
     path: &str,
-    deletion: &DeletedFlag,
+    node_deleted: &DeletedFlag,
     call: &Call<'_>,
 ) -> Result<(Watch, bool)> {
     match call.watch(session, |watcher| op::GetData::new(path).watcher(watcher)) {
         Err(error) if error.is_no_node() => {
-            deletion.report();
+            node_deleted.report();
             Err(call.error(RecipeError::NotHeld))
         }
         read => read.map(|((data, _), watch)| (watch, data == REVOKE)),
     }
 }
 
-/// Reports the request to a guard's `should_stop`. The signal reads the node in the background, and
-/// only while the holder polls or waits.
+/// Makes a guard's `should_stop` report a revocation request. The signal reads the node in the
+/// background, and only while the holder polls or waits.
 struct RevokeSignal {
     background: Background,
     path: String,
     events: WatchQueue,
     /// The watch, and when to read the node again without an event.
-    armed: Mutex<(Option<ArmedWatch>, Reread)>,
+    watch_and_schedule: Mutex<(Option<ArmedWatch>, Reread)>,
     flags: Arc<RevokeFlags>,
 }
 
@@ -168,7 +173,7 @@ impl RevokeSignal {
             background: Background::of(session),
             path: path.to_owned(),
             events: WatchQueue::new(),
-            armed: Mutex::new((
+            watch_and_schedule: Mutex::new((
                 None,
                 session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
             )),
@@ -191,8 +196,8 @@ impl RevokeSignal {
         };
         self.background.watch(read, move |read| match read {
             Ok((data, _)) if data == REVOKE => report(&flags.is_requested),
-            // A read with a watch is not repeated, but `exists` is. Its reply shows that a server
-            // is available for the next read.
+            // `Background` does not retry a read with a watch, but it retries `exists`. The reply
+            // to `exists` shows that a server is available for the next read.
             Err(error) if error.is_transient() => {
                 background.exists(path, move |_, _| report(&flags.needs_read));
             }
@@ -211,7 +216,7 @@ impl Signal for RevokeSignal {
             return Deadline::NEVER;
         }
         let scope = self.background.scope();
-        let (watch, reread) = &mut *self.armed.lock();
+        let (watch, reread) = &mut *self.watch_and_schedule.lock();
         let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
         let needs_read = self.flags.needs_read.swap(false, Ordering::SeqCst);
         if needs_read || scope.reread_reason(reread, has_event).is_some() {
@@ -226,7 +231,7 @@ impl Signal for RevokeSignal {
     }
 }
 
-/// How long a read without an event may delay the caller.
+/// The timeout of a reread that no watch event has triggered. It limits the caller's delay.
 const REREAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl fmt::Debug for Revocation {

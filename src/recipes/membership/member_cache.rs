@@ -51,7 +51,8 @@ pub struct MemberCache {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MemberEvent {
-    /// A member has joined. One that joins again, for example in a new session, has left before.
+    /// A member has joined. If a member joins again, for example in a new session, `Left` is
+    /// reported first.
     Joined(Member),
     /// The data of a member was set.
     Changed(Member),
@@ -64,13 +65,17 @@ impl MemberCache {
         Self { cache, identify }
     }
 
-    /// Returns the members, in the order of the names of their nodes.
+    /// Returns the members, sorted by node name.
     pub fn members(&self) -> Vec<Member> {
-        self.cache.snapshot().iter().filter_map(|(path, node)| self.member(path, node)).collect()
+        self.cache
+            .snapshot()
+            .iter()
+            .filter_map(|(path, node)| self.member_from_node(path, node))
+            .collect()
     }
 
-    /// Whether the client is connected and has read every change announced so far; see
-    /// [`Cache::is_fresh`].
+    /// Whether the client is connected and has read every change that a watch event has reported;
+    /// see [`Cache::is_fresh`].
     pub fn is_fresh(&self) -> bool {
         self.cache.is_fresh()
     }
@@ -102,7 +107,7 @@ impl MemberCache {
         self.cache.cancel();
     }
 
-    fn member(&self, path: &str, node: &NodeData) -> Option<Member> {
+    fn member_from_node(&self, path: &str, node: &NodeData) -> Option<Member> {
         if path::parent(path)? != self.cache.path() {
             return None;
         }
@@ -127,7 +132,7 @@ pub struct MemberEvents {
 #[derive(Default)]
 struct MemberTracker {
     members: BTreeMap<Arc<str>, Member>,
-    queue: VecDeque<MemberEvent>,
+    pending_events: VecDeque<MemberEvent>,
 }
 
 impl MemberEvents {
@@ -164,10 +169,10 @@ impl MemberEvents {
 
     fn next(&self) -> Option<MemberEvent> {
         let mut tracker = self.tracker.lock();
-        while tracker.queue.is_empty() {
+        while tracker.pending_events.is_empty() {
             tracker.apply(&self.members, self.events.try_iter().next()?);
         }
-        tracker.queue.pop_front()
+        tracker.pending_events.pop_front()
     }
 }
 
@@ -182,12 +187,12 @@ impl MemberTracker {
         // creation implies that the old member has left.
         let before = self.members.remove(&path);
         if !is_data_change {
-            self.queue.extend(before.map(MemberEvent::Left));
+            self.pending_events.extend(before.map(MemberEvent::Left));
         }
-        if let Some(member) = node.and_then(|node| cache.member(&path, &node)) {
+        if let Some(member) = node.and_then(|node| cache.member_from_node(&path, &node)) {
             self.members.insert(path, member.clone());
             let event = if is_data_change { MemberEvent::Changed } else { MemberEvent::Joined };
-            self.queue.push_back(event(member));
+            self.pending_events.push_back(event(member));
         }
     }
 }
