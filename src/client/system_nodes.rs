@@ -1,7 +1,7 @@
 //! Refuses the writes that would break a server.
 //!
-//! A server interprets the nodes of quotas, and the address of a server that joins, only after it
-//! has logged the write. If that fails, it stops, and it fails again at each start.
+//! A server parses a quota node, or the address of a joining server, only after it has logged the
+//! write. If the parsing fails, the server stops, and it fails again at each start.
 //!
 //! Source: ZooKeeper 3.8 and 3.9: `DataTree` (`createNode`, `deleteNode`, `updateQuotaStat`,
 //! `traverseNode`), `PathTrie`, `StatsTrack`, and `PrepRequestProcessor` for `reconfig`.
@@ -19,8 +19,8 @@ pub(crate) enum WriteKind {
     Join,
 }
 
-/// Whether the server may treat `path` specially. It only compares the prefix, so this includes
-/// `/zookeeper2`.
+/// Whether the server may treat `path` specially. The server compares only the prefix, so this
+/// includes `/zookeeper2`.
 #[inline]
 pub(crate) fn may_be_system_node(path: &str) -> bool {
     path.starts_with("/zookeeper")
@@ -30,7 +30,7 @@ pub(crate) fn may_be_system_node(path: &str) -> bool {
 #[cold]
 pub(crate) fn check(write: WriteKind, path: &str, data: Option<&[u8]>) -> Result<(), &'static str> {
     if write == WriteKind::Join {
-        return check_joining(data.unwrap_or_default());
+        return check_joining_servers(data.unwrap_or_default());
     }
     if !may_be_system_node(path) {
         return Ok(());
@@ -78,8 +78,8 @@ const QUOTA_SYNTAX_ERROR: &str = "servers fail on a quota that they cannot read;
 const ADDRESS_ERROR: &str = "a server's address has a backslash or a line end, with which the servers \
                        could not read their configuration again";
 
-/// Whether a server finds an empty path in `parent`. The server cuts off the length of
-/// `/zookeeper/quota`, and skips names that consist of spaces.
+/// Whether the quota path that a server derives from `parent` is empty. The server removes as many
+/// leading characters as `/zookeeper/quota` has, and skips names that consist of spaces.
 fn has_empty_quota_path(parent: &str) -> bool {
     parent
         .encode_utf16()
@@ -87,7 +87,8 @@ fn has_empty_quota_path(parent: &str) -> bool {
         .all(|unit| matches!(u8::try_from(unit), Ok(b'/' | b' ')))
 }
 
-/// Whether `StatsTrack` reads the text, such as `count=5,bytes=-1=;countHardLimit=10`.
+/// Whether the server's `StatsTrack` can parse `data`. A valid example is
+/// `count=5,bytes=-1=;countHardLimit=10`.
 fn is_valid_quota(data: &[u8]) -> bool {
     const SEPARATORS: [char; 2] = [',', ';'];
     let is_number = |pair: &str| {
@@ -102,7 +103,7 @@ fn is_valid_quota(data: &[u8]) -> bool {
 }
 
 /// The leader copies the hosts unescaped into a text that all servers read as Java properties.
-fn check_joining(servers: &[u8]) -> Result<(), &'static str> {
+fn check_joining_servers(servers: &[u8]) -> Result<(), &'static str> {
     // The leader trims each part.
     let mut parts = servers.split(|byte| b",=".contains(byte)).map(<[u8]>::trim_ascii);
     let needs_escape = parts.any(|part| part.iter().any(|byte| b"\\\n\r".contains(byte)));

@@ -63,9 +63,9 @@ impl Client {
         }
     }
 
-    /// Creates a node, and its parents if they are missing. These have an open ACL, even if the
-    /// node has another one, so everybody may delete the node. To prevent that, use a handle from
-    /// [`with_parent_acl`](Self::with_parent_acl).
+    /// Creates a node, and its parents if they are missing. The new parents have an open ACL,
+    /// whatever the node's own ACL is, so everybody may delete the node. To prevent that, use a
+    /// handle from [`with_parent_acl`](Self::with_parent_acl).
     ///
     /// # Errors
     /// Those of [`op::Create`] and [`ensure_path`](Self::ensure_path).
@@ -107,8 +107,9 @@ impl Client {
     /// deleted. The call timeout applies to each request, so a large subtree may take longer than
     /// that. Many deletions share a request.
     ///
-    /// Before this reports that there is nothing to delete, it looks again behind a `sync`. On a
-    /// [read-only](SessionState::ReadOnly) server it cannot, so `Ok(0)` may be stale there.
+    /// Before this reports that there is nothing to delete, it lists the subtree again after a
+    /// `sync`. A [read-only](SessionState::ReadOnly) server allows no `sync`, so `Ok(0)` may be
+    /// stale there.
     ///
     /// # Errors
     /// [`Code::NoAuth`], or [`Code::NotEmpty`] if other clients add nodes faster than they can be
@@ -122,11 +123,14 @@ impl Client {
             // A lagging server may omit nodes. Then the delete of their parent fails, and another
             // sweep follows. But no delete fails if `path` itself is omitted, or if `path` is "/",
             // which is never deleted. These two cases need a `sync`.
-            let read_synced =
-                || self.read_synced(&call.until(self.call_deadline()), || self.subtree(path));
-            for _ in 0..MAX_SWEEPS {
+            let read_after_sync_if_possible = || {
+                self.read_after_sync_if_possible(&call.until(self.call_deadline()), || {
+                    self.subtree(path)
+                })
+            };
+            for _ in 0..MAX_DELETE_PASSES {
                 let listed = if path == "/" { Vec::new() } else { self.subtree(path)? };
-                let nodes = if listed.is_empty() { read_synced()? } else { listed };
+                let nodes = if listed.is_empty() { read_after_sync_if_possible()? } else { listed };
                 if nodes.is_empty() {
                     return Ok(deleted);
                 }
@@ -158,7 +162,8 @@ impl Client {
     }
 
     /// Deletes `nodes`, a subtree that begins with its root, and adds their number to `deleted`.
-    /// Returns the first refusal other than "no node".
+    /// The inner result is the server's first refusal other than `NoNode`. The outer result is an
+    /// error that has stopped the deletes.
     fn delete_nodes(
         &self,
         nodes: &[String],
@@ -199,8 +204,8 @@ impl Client {
     /// the node is left as it is. Returns the node's latest [`Stat`].
     ///
     /// A server may lag behind the others. So before this leaves the node as it is, or reports it
-    /// as missing, it reads the node again behind a `sync`. On a
-    /// [read-only](SessionState::ReadOnly) server it cannot, so the result may be stale there.
+    /// as missing, it reads the node again after a `sync`. A [read-only](SessionState::ReadOnly)
+    /// server allows no `sync`, so the result may be stale there.
     ///
     /// Only the version is compared. If another client deletes the node in the meantime, and
     /// creates it again, the new node may have the same version. Then its data is overwritten.
@@ -220,10 +225,11 @@ impl Client {
             let read = || call.read(self, op::GetData::new(path));
             let mut conflict = None;
             let mut is_synced = false;
-            // The data that `change` has left as it is.
+            // The data for which `change` returned `None`, kept to compare it after the `sync`.
             let mut unchanged_data: Option<Vec<u8>> = None;
             loop {
-                let reply = if is_synced { self.read_synced(call, read) } else { read() };
+                let reply =
+                    if is_synced { self.read_after_sync_if_possible(call, read) } else { read() };
                 let (data, stat) = match reply {
                     Err(error) if error.is_no_node() && !is_synced => {
                         is_synced = true;
@@ -256,8 +262,12 @@ impl Client {
         })
     }
 
-    /// Calls `read` behind a `sync`. On a read-only server, calls it without a `sync`.
-    fn read_synced<T>(&self, call: &Call<'_>, mut read: impl FnMut() -> Result<T>) -> Result<T> {
+    /// Calls `read` after a `sync`. On a read-only server, calls it without a `sync`.
+    fn read_after_sync_if_possible<T>(
+        &self,
+        call: &Call<'_>,
+        mut read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
         if must_confirm_absence(false, self.published_state()) {
             call.read_after_sync(self, read)
         } else {
@@ -271,5 +281,6 @@ impl Client {
     }
 }
 
-/// How many times the subtree is listed again because other clients added nodes.
-const MAX_SWEEPS: usize = 10;
+/// The maximum number of times that `delete_recursive` lists and deletes the subtree, while other
+/// clients keep adding nodes.
+const MAX_DELETE_PASSES: usize = 10;

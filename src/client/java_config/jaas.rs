@@ -58,7 +58,7 @@ fn find_section(tokens: &mut Tokenizer<'_>, name: &str) -> Result<Option<LoginMo
                 break;
             }
             let _flag = tokens.next()?;
-            modules.push((class, options(tokens)?));
+            modules.push((class, read_options(tokens)?));
         }
         tokens.expect(";")?;
         if *section == name {
@@ -72,7 +72,7 @@ fn find_section(tokens: &mut Tokenizer<'_>, name: &str) -> Result<Option<LoginMo
 }
 
 /// Returns the options of a login module, up to its semicolon.
-fn options(tokens: &mut Tokenizer<'_>) -> Result<BTreeMap<String, Token>, String> {
+fn read_options(tokens: &mut Tokenizer<'_>) -> Result<BTreeMap<String, Token>, String> {
     let mut options = BTreeMap::new();
     loop {
         let key = tokens.next()?.ok_or(UNFINISHED_SECTION_ERROR)?;
@@ -90,7 +90,7 @@ fn login_module(
     mut options: BTreeMap<String, Token>,
 ) -> Result<LoginModule, String> {
     for (key, value) in &mut options {
-        *value = expand(value).map_err(|why| match key.as_str() {
+        *value = expand_properties(value).map_err(|why| match key.as_str() {
             // The reason would quote a part of the password.
             "password" => format!("{section}: the password contains an unknown `${{property}}`"),
             _ => format!("{section}: {why}"),
@@ -130,7 +130,7 @@ fn login_module(
 
 /// Replaces `${property}`, as Java does with its system properties. Only the properties that are
 /// common in paths and names are supported.
-fn expand(value: &str) -> Result<Token, String> {
+fn expand_properties(value: &str) -> Result<Token, String> {
     let variable = |name: &str| env::var(name).map_err(|_| format!("${name} is not set"));
     let mut parts = Vec::new();
     let mut rest = value;
@@ -225,7 +225,7 @@ impl Tokenizer<'_> {
     fn expect(&mut self, what: &str) -> Result<(), String> {
         match self.next()? {
             Some(found) if *found == what => Ok(()),
-            // The text may contain a password, so it is not quoted.
+            // The token may be a password, so the error does not quote it.
             _ => Err(format!("`{what}` is missing here, or a `;` before")),
         }
     }
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn value_may_have_any_number_of_properties() {
-        assert_eq!(expand(&"a${/}".repeat(50_000)).unwrap().len(), 100_000);
+        assert_eq!(expand_properties(&"a${/}".repeat(50_000)).unwrap().len(), 100_000);
     }
 
     #[test]

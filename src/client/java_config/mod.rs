@@ -39,8 +39,8 @@ impl ClientBuilder {
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
-    /// Settings of `zookeeper.ssl` replace all of an earlier call of [`tls`](Self::tls). Without
-    /// any, that call stays in effect.
+    /// If the file has `zookeeper.ssl` settings, they replace everything that an earlier call of
+    /// [`tls`](Self::tls) has set. Otherwise that call stays in effect.
     ///
     /// Pass an empty path if the Java client has no such file. A JAAS file must have a section for
     /// the client, unless `zookeeper.sasl.client` is `false`.
@@ -73,16 +73,16 @@ impl ClientBuilder {
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
     /// * If the SASL login fails, Java continues without it. This client does not.
     /// * With Kerberos, all addresses of one host name must have the same principal.
-    /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, if only
-    ///   to `false`.
+    /// * If there is a key store or a trust store, `zookeeper.client.secure` must be set, to `true`
+    ///   or `false`.
     ///
     /// # Errors
     /// [`Error::Invalid`] if a file cannot be read, or contains a setting that this client does not
     /// have. The message names the file and the line.
     #[doc(alias("ZKClientConfig", "java.security.auth.login.config"))]
     pub fn java_config(self, properties: impl AsRef<Path>, jaas: impl AsRef<Path>) -> Result<Self> {
-        let properties = read(properties.as_ref())?;
-        let jaas = read(jaas.as_ref())?;
+        let properties = read_config_file(properties.as_ref())?;
+        let jaas = read_config_file(jaas.as_ref())?;
         self.with_java_config(&properties.unwrap_or_default(), jaas.as_ref()).map_err(invalid)
     }
 
@@ -93,7 +93,7 @@ impl ClientBuilder {
     /// # Errors
     /// Those of [`java_config`](Self::java_config).
     pub fn java_config_without_credentials(self, properties: impl AsRef<Path>) -> Result<Self> {
-        let properties = read(properties.as_ref())?.unwrap_or_default();
+        let properties = read_config_file(properties.as_ref())?.unwrap_or_default();
         let with = |mut settings| self.with_java_tls(&mut settings, false);
         properties.settings().and_then(with).map_err(invalid)
     }
@@ -105,7 +105,7 @@ impl ClientBuilder {
     ) -> Result<Self, String> {
         let mut settings = properties.settings()?;
         self = self.with_java_tls(&mut settings, true)?;
-        if let Some(sasl) = sasl(&mut settings, jaas)? {
+        if let Some(sasl) = take_sasl(&mut settings, jaas)? {
             self = self.sasl(sasl);
         }
         settings.refuse_unused(&["zookeeper.sasl."])?;
@@ -120,8 +120,8 @@ impl ClientBuilder {
         let is_secure = self.connect_string.trim_start().starts_with("zks://") || self.has_tls();
         // A file without TLS settings must not replace the builder's pins or private CA with
         // defaults.
-        let may_replace = settings.has_any("zookeeper.ssl.") || !self.has_tls();
-        let tls = tls(settings, is_secure, with_identity)?;
+        let may_replace = settings.has_unused_in_group("zookeeper.ssl.") || !self.has_tls();
+        let tls = take_tls(settings, is_secure, with_identity)?;
         settings.refuse_unused(&["zookeeper.ssl.", "javax.net.ssl."])?;
         Ok(match tls {
             Some(tls) if may_replace => self.tls(tls),
@@ -147,7 +147,7 @@ impl ConfigFile {
 }
 
 /// Returns `None` for an empty path.
-fn read(file: &Path) -> Result<Option<ConfigFile>> {
+fn read_config_file(file: &Path) -> Result<Option<ConfigFile>> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
@@ -165,12 +165,12 @@ fn invalid(why: String) -> Error {
 
 /// Returns the TLS settings, if TLS is on. They include the key store only if `with_identity` is
 /// true.
-fn tls(
+fn take_tls(
     settings: &mut Properties<'_>,
     is_secure: bool,
     with_identity: bool,
 ) -> Result<Option<Tls>, String> {
-    let secure = settings.flag(SECURE_KEY)?;
+    let secure = settings.take_flag(SECURE_KEY)?;
     let mut tls = Tls::new();
     tls.takes_common_name = true;
     let zookeeper_store = StoreSettings::take(
@@ -179,8 +179,8 @@ fn tls(
         "zookeeper.ssl.trustStore.",
     )?;
     let mut has_store = zookeeper_store.is_some();
-    // ZooKeeper treats a missing password as empty, and verifies the store. For its own trust
-    // store, Java skips that check.
+    // Without a password, ZooKeeper's Java client still verifies its trust store, with the empty
+    // password. The JVM skips that check for `javax.net.ssl.trustStore`.
     tls.always_verifies_store = zookeeper_store.is_some();
     let jvm_store = match zookeeper_store {
         None => StoreSettings::take(settings, JVM_TRUST_STORE, JVM_TRUST_STORE)?,
@@ -189,7 +189,7 @@ fn tls(
     if let Some(StoreSettings { file, password }) = zookeeper_store.or(jvm_store) {
         tls = tls.ca_file(file).ca_password(password);
     }
-    let key_password = password(settings, "zookeeper.ssl.key.")?;
+    let key_password = take_password(settings, "zookeeper.ssl.key.")?;
     if let Some(store) =
         StoreSettings::take(settings, "zookeeper.ssl.keyStore.location", "zookeeper.ssl.keyStore.")?
     {
@@ -199,7 +199,7 @@ fn tls(
             tls = tls.identity_password(store.password).key_password(key_password);
         }
     }
-    if settings.flag("zookeeper.ssl.hostnameVerification")? == Some(false) {
+    if settings.take_flag("zookeeper.ssl.hostnameVerification")? == Some(false) {
         log::warn!(
             "zookeeper.ssl.hostnameVerification=false: any server of the trusted CAs is accepted"
         );
@@ -208,9 +208,9 @@ fn tls(
     for refused in
         ["zookeeper.ssl.allowReverseDnsLookup", "zookeeper.ssl.ocsp", "zookeeper.ssl.crl"]
     {
-        if settings.flag(refused)? == Some(true) {
+        if settings.take_flag(refused)? == Some(true) {
             let instead = if refused.ends_with("crl") { ": see `Tls::crl_file`" } else { "" };
-            return Err(settings.problem(refused, format!("true is not supported{instead}")));
+            return Err(settings.error_message(refused, format!("true is not supported{instead}")));
         }
     }
     // The list of protocols takes precedence over the single protocol.
@@ -219,7 +219,7 @@ fn tls(
     if let Some((key, names)) =
         versions.into_iter().flatten().next().filter(|(_, names)| !names.is_empty())
     {
-        tls = tls.versions(&tls_versions(&names).map_err(|why| settings.problem(key, why))?);
+        tls = tls.versions(&tls_versions(&names).map_err(|why| settings.error_message(key, why))?);
     }
     if let Some(ciphers) = settings.take("zookeeper.ssl.ciphersuites") {
         tls.ciphers = split_list(ciphers);
@@ -229,11 +229,11 @@ fn tls(
         let why = format!(
             "a Java class cannot create the TLS settings ({class}): see `Tls::from_rustls`"
         );
-        return Err(settings.problem(supplier, why));
+        return Err(settings.error_message(supplier, why));
     }
     if has_store && secure.is_none() && !is_secure {
-        // A misspelled name would switch TLS off.
-        return Err(settings.problem(
+        // Otherwise a typo in `zookeeper.client.secure` would silently switch TLS off.
+        return Err(settings.error_message(
             SECURE_KEY,
             format!("there is a store for TLS, but {SECURE_KEY} is not set"),
         ));
@@ -253,7 +253,7 @@ fn tls_versions(names: &[String]) -> Result<Vec<TlsVersion>, String> {
     };
     // Java's list may contain older versions, which are left out.
     let versions: Vec<TlsVersion> = names.iter().filter_map(known).collect();
-    // This single name stands for all versions.
+    // The name `TLS` alone stands for all versions.
     match (versions.is_empty(), names) {
         (true, [name]) if name == "TLS" => Ok(vec![TlsVersion::V1_2, TlsVersion::V1_3]),
         (true, _) => Err(format!("none of these TLS versions is supported: {}", names.join(", "))),
@@ -280,27 +280,31 @@ impl StoreSettings {
         // As in Java, a JKS store may be declared as PKCS12, and the reverse.
         if !["", "PEM", "JKS", "PKCS12"].iter().any(|known| kind.eq_ignore_ascii_case(known)) {
             let why = format!("the type must be PEM, JKS or PKCS12. {CONVERT_STORE}");
-            return Err(settings.problem(&key, why));
+            return Err(settings.error_message(&key, why));
         }
-        Ok(Some(Self { file, password: password(settings, prefix)? }))
+        Ok(Some(Self { file, password: take_password(settings, prefix)? }))
     }
 }
 
-/// Returns an empty password if there is none. As in Java, a file takes precedence.
-fn password(settings: &mut Properties<'_>, prefix: &str) -> Result<TlsPassword, String> {
+/// Takes the password settings that begin with `prefix`. As in Java, `passwordPath` overrides
+/// `password`. Without either, the password is empty.
+fn take_password(settings: &mut Properties<'_>, prefix: &str) -> Result<TlsPassword, String> {
     let given = settings.take_resolved(&format!("{prefix}password"))?.map(Secret::from);
     let file = settings.take_resolved(&format!("{prefix}passwordPath"))?;
     Ok(file.map_or_else(|| given.unwrap_or_default().into(), TlsPassword::file))
 }
 
 /// Returns the SASL credentials, if the JAAS file has a section for the client.
-fn sasl(settings: &mut Properties<'_>, jaas: Option<&ConfigFile>) -> Result<Option<Sasl>, String> {
-    let is_on = settings.flag("zookeeper.sasl.client")?;
+fn take_sasl(
+    settings: &mut Properties<'_>,
+    jaas: Option<&ConfigFile>,
+) -> Result<Option<Sasl>, String> {
+    let is_on = settings.take_flag("zookeeper.sasl.client")?;
     let section = settings.take("zookeeper.sasl.clientconfig");
     let names_file = settings.take("java.security.auth.login.config").is_some();
-    let fips = settings.flag("zookeeper.fips-mode")?.unwrap_or(false);
+    let fips = settings.take_flag("zookeeper.fips-mode")?.unwrap_or(false);
     let service = settings.take("zookeeper.sasl.client.username");
-    let canonicalizes = settings.flag("zookeeper.sasl.client.canonicalize.hostname")?;
+    let canonicalizes = settings.take_flag("zookeeper.sasl.client.canonicalize.hostname")?;
     let principal = settings.take("zookeeper.server.principal");
     let realm = settings.take("zookeeper.server.realm");
     if is_on == Some(false) {
@@ -309,7 +313,7 @@ fn sasl(settings: &mut Properties<'_>, jaas: Option<&ConfigFile>) -> Result<Opti
     let Some(jaas) = jaas else {
         if is_on.is_some() || section.is_some() || names_file {
             let why = "the properties ask for SASL: pass the JAAS file too, or set zookeeper.sasl.client=false";
-            return Err(settings.problem("zookeeper.sasl.client", why));
+            return Err(settings.error_message("zookeeper.sasl.client", why));
         }
         return Ok(None);
     };
@@ -324,7 +328,7 @@ fn sasl(settings: &mut Properties<'_>, jaas: Option<&ConfigFile>) -> Result<Opti
     match module {
         LoginModule::Digest { .. } if fips => {
             let why = "true does not permit DIGEST-MD5, which the JAAS file asks for";
-            Err(settings.problem("zookeeper.fips-mode", why))
+            Err(settings.error_message("zookeeper.fips-mode", why))
         }
         LoginModule::Digest { username, password } => Ok(Some(Sasl::digest(username, password))),
         LoginModule::Kerberos { keytab, client, uses_cache, cache } => {
@@ -353,7 +357,7 @@ fn sasl(settings: &mut Properties<'_>, jaas: Option<&ConfigFile>) -> Result<Opti
             } else if realm.is_some() {
                 let why = "this is not supported: krb5.conf has the realm of each host, or see \
                            zookeeper.server.principal";
-                return Err(settings.problem("zookeeper.server.realm", why));
+                return Err(settings.error_message("zookeeper.server.realm", why));
             }
             match canonicalizes {
                 Some(false) => kerberos = kerberos.exact_host(),

@@ -92,13 +92,14 @@ impl<'a> Properties<'a> {
         if self.settings.contains_key("config.providers")
             && value.as_ref().is_some_and(is_reference)
         {
-            return Err(self.problem(key, "Kafka's config providers are not supported"));
+            return Err(self.error_message(key, "Kafka's config providers are not supported"));
         }
         Ok(value)
     }
 
-    /// Returns the message for a problem with a setting, which has the file and the line.
-    pub(super) fn problem(&self, key: &str, why: impl Display) -> String {
+    /// Returns the error message for a setting. The message names the file and, if the setting is
+    /// present, its line.
+    pub(super) fn error_message(&self, key: &str, why: impl Display) -> String {
         match self.settings.get(&key.to_ascii_lowercase()) {
             Some(Setting { name, line, .. }) => {
                 format!("{}: line {line}: {}: {why}", self.file, without_password(name))
@@ -108,7 +109,7 @@ impl<'a> Properties<'a> {
     }
 
     /// Returns the keys that are not used yet, except for the keys that this client ignores.
-    fn unused(&self) -> impl Iterator<Item = &String> {
+    fn unused_keys(&self) -> impl Iterator<Item = &String> {
         let is_relevant = |key: &str| {
             !IGNORED_KEYS.iter().any(|other| other.eq_ignore_ascii_case(key))
                 && !IGNORED_GROUPS.iter().any(|group| key.starts_with(group))
@@ -120,21 +121,21 @@ impl<'a> Properties<'a> {
     }
 
     /// Whether the group has an unused setting that this client does not ignore.
-    pub(super) fn has_any(&self, group: &str) -> bool {
-        self.unused().any(|key| key.starts_with(group))
+    pub(super) fn has_unused_in_group(&self, group: &str) -> bool {
+        self.unused_keys().any(|key| key.starts_with(group))
     }
 
     /// Takes a setting that is `true` or `false`.
-    pub(super) fn flag(&mut self, key: &str) -> Result<Option<bool>, String> {
+    pub(super) fn take_flag(&mut self, key: &str) -> Result<Option<bool>, String> {
         let value = self.take(key).map(|value| value.to_ascii_lowercase().parse());
         let why = "the rest of the line must be true or false, without quotes or a comment";
-        value.transpose().map_err(|_| self.problem(key, why))
+        value.transpose().map_err(|_| self.error_message(key, why))
     }
 
     /// Fails if one of these groups has an unused setting.
     pub(super) fn refuse_unused(&self, groups: &[&str]) -> Result<(), String> {
-        match self.unused().find(|key| groups.iter().any(|group| key.starts_with(group))) {
-            Some(key) => Err(self.problem(key, "this setting is not supported")),
+        match self.unused_keys().find(|key| groups.iter().any(|group| key.starts_with(group))) {
+            Some(key) => Err(self.error_message(key, "this setting is not supported")),
             None => Ok(()),
         }
     }
@@ -142,7 +143,8 @@ impl<'a> Properties<'a> {
 
 const KAFKA_SECURE_KEY: &str = "zookeeper.ssl.client.enable";
 
-/// Returns a name up to the word "password". If its `=` was mistyped, the rest is the password.
+/// Cuts a setting's name after the word "password". If the user mistyped the `=`, the rest of the
+/// name is the password itself.
 fn without_password(name: &str) -> String {
     const WORD: &str = "password";
     let end = name.to_ascii_lowercase().find(WORD).map(|at| at + WORD.len());
@@ -156,7 +158,7 @@ fn without_password(name: &str) -> String {
 
 /// Whether a value contains another setting, and not just a name such as `zookeeper.example`.
 fn contains_setting(value: &str) -> bool {
-    // After a path that ends in a backslash, the next line follows without a space.
+    // If a path ends in a backslash, the parser appends the next line to it, without a space.
     let has_value = |rest: &str| {
         let after = rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == '.');
         after.trim_start().starts_with('=')
@@ -173,7 +175,8 @@ fn contains_setting(value: &str) -> bool {
     })
 }
 
-/// Returns a setting as ZooKeeper's client names it, in lower case.
+/// Translates a Kafka setting to the name and value that ZooKeeper's client uses. Returns every
+/// name in lower case.
 ///
 /// Source: Kafka's `ZkConfigs.java`.
 fn normalize(name: &str, value: &str) -> (String, String) {
@@ -194,7 +197,8 @@ fn normalize(name: &str, value: &str) -> (String, String) {
     (key.to_owned(), value.to_owned())
 }
 
-/// Settings that choose a Java provider, or concern servers only, or a store that is not used.
+/// Settings that need no error if they are unused: they choose a Java provider, concern only
+/// servers, or belong to a store that is not used.
 const IGNORED_KEYS: &[&str] = &[
     // ZooKeeper's client never uses the key store of the Java process.
     "javax.net.ssl.keyStore",
@@ -203,8 +207,8 @@ const IGNORED_KEYS: &[&str] = &[
     JVM_TRUST_STORE,
     "javax.net.ssl.trustStorePassword",
     "javax.net.ssl.trustStoreType",
-    // This setting has an effect only with `canonicalize.hostname=false`, where this client asks no
-    // name server.
+    // This setting has an effect only with `canonicalize.hostname=false`, and in that case this
+    // client makes no DNS lookup for the principal.
     "zookeeper.sasl.client.allowReverseDnsLookup",
     "zookeeper.sasl.serverconfig",
     "zookeeper.ssl.authProvider",
@@ -247,7 +251,7 @@ mod tests {
         ] {
             assert_eq!(read.take(key).as_deref(), Some(value), "{key}");
         }
-        assert_eq!(read.unused().count(), 0);
+        assert_eq!(read.unused_keys().count(), 0);
     }
 
     #[test]
@@ -268,7 +272,7 @@ mod tests {
 
     #[test]
     fn two_names_of_a_setting_must_agree() {
-        let with = |line: &str| parse(&format!("{SECURE_KEY}=true\n{line}"))?.flag(SECURE_KEY);
+        let with = |line: &str| parse(&format!("{SECURE_KEY}=true\n{line}"))?.take_flag(SECURE_KEY);
         assert_eq!(with("zookeeper.ssl.client.enable=true"), Ok(Some(true)));
         assert_eq!(with("zookeeper.client.secure=false"), Ok(Some(false)));
         let why = with("zookeeper.ssl.client.enable=false").unwrap_err();

@@ -1,13 +1,13 @@
 //! Background requests, which are repeated until a server has given a final reply.
 //!
-//! They run step by step on the IO thread, and no step waits. A user's callback that waits for the
-//! result of a clean-up, such as a lock that it has just released, therefore cannot block the
-//! clean-up. For the same reason these steps are short and never call user code, not even the
+//! They run step by step on the IO thread, and no step waits. So a user's callback cannot block a
+//! clean-up by waiting for its result, for example by waiting for a lock that it has just released.
+//! Because they run on the IO thread, the steps are short and never call user code, not even the
 //! logger.
 //!
 //! Background requests do not keep the client alive. When the last handle is dropped, the session
-//! is closed, which deletes its ephemeral nodes. A request from a handle that is bound to a session
-//! ends with that session; the others continue in the next one.
+//! is closed, which deletes its ephemeral nodes. If a handle is bound to a session, its requests
+//! end with that session. Other requests continue in the next session.
 //!
 //! A clean-up also continues after [`Code::NoAuth`], with a growing backoff. An operator may
 //! correct the ACL, and the node may hold a lock until it is deleted.
@@ -64,7 +64,7 @@ impl Background {
         &self.scope
     }
 
-    /// Deletes `node`, whose name nobody uses again.
+    /// Deletes `node`. Its name must never be reused, because the delete may be sent again.
     pub(crate) fn delete(&self, node: String) {
         let delete = op::Delete::new(node.clone());
         self.send(delete, Repeat::Idempotent, self.no_auth_backoff, |background, deleted| {
@@ -100,22 +100,25 @@ impl Background {
         });
     }
 
-    /// Like [`delete_if_own`](Self::delete_if_own), for a node that is certainly there. `is_own`
-    /// decides only about further attempts: by then another client may have the name.
+    /// Like [`delete_if_own`](Self::delete_if_own), but sends the first delete without a check,
+    /// because the node is known to be ours. A retry checks `is_own` first: by then another client
+    /// may have created a node with that name.
     pub(crate) fn delete_own(&self, path: Arc<str>, is_own: OwnershipCheck) {
         self.delete_once(&path.clone(), move |again| again.delete_if_own(path, is_own));
     }
 
-    /// Deletes a node if it is an ephemeral node of the session that the handle is bound to, even
-    /// if this client may not read it.
+    /// Deletes an ephemeral node if the handle's session owns it. This works even if this client
+    /// may not read the node.
     pub(crate) fn delete_ephemeral(&self, path: Arc<str>) {
         self.exists(path.to_string(), move |background, found| match found {
             Ok(Existence::Hidden) => background.delete_hidden_ephemeral(path),
             found => {
                 let session_id = background.scope.shared.session_id();
                 let is_own = |stat: Stat| stat.ephemeral_owner == session_id;
-                background
-                    .finish_ephemeral(path, found.map(|found| found.stat().is_some_and(is_own)));
+                background.delete_ephemeral_if_own(
+                    path,
+                    found.map(|found| found.stat().is_some_and(is_own)),
+                );
             }
         });
     }
@@ -126,12 +129,13 @@ impl Background {
         let list = op::GetEphemerals::new(path.to_string());
         self.send(list, Repeat::Read, Duration::ZERO, move |background, ephemerals| {
             let is_own = ephemerals.map(|paths| paths.iter().any(|own| **own == *path));
-            background.finish_ephemeral(path, is_own);
+            background.delete_ephemeral_if_own(path, is_own);
         });
     }
 
-    /// Deletes the ephemeral node at `path` if it `is_own`.
-    fn finish_ephemeral(&self, path: Arc<str>, is_own: Result<bool>) {
+    /// If `is_own` is `Ok(true)`, deletes the ephemeral node at `path`. If the check got `NoAuth`,
+    /// starts over.
+    fn delete_ephemeral_if_own(&self, path: Arc<str>, is_own: Result<bool>) {
         match is_own {
             Ok(true) => self.delete_once(&path.clone(), |again| again.delete_ephemeral(path)),
             is_own => self.continue_after(is_own, |again| again.delete_ephemeral(path)),
@@ -163,7 +167,7 @@ impl Background {
         self.send(delete, Repeat::Idempotent, Duration::ZERO, Self::warn_of_refusal);
     }
 
-    /// Reads behind a `sync`, so that the reply shows every earlier request of this client, even if
+    /// Reads after a `sync`, so that the reply shows every earlier request of this client, even if
     /// that request is still queued, or was sent to another server.
     ///
     /// The read is sent only after the reply to the `sync`. From then on, no server that lags
@@ -173,20 +177,20 @@ impl Background {
         op: O,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
     ) {
-        self.send_synced(op, then);
+        self.send_after_sync(op, then);
     }
 
-    /// Finds out whether a node exists, behind a `sync` like [`read`](Self::read).
+    /// Finds out whether a node exists, after a `sync` like [`read`](Self::read).
     pub(crate) fn exists(
         &self,
         path: String,
         then: impl FnOnce(&Self, Result<Existence>) + Send + 'static,
     ) {
         let exists = op::Exists::new(path);
-        self.send_synced(exists, |background, found| then(background, Existence::of(found)));
+        self.send_after_sync(exists, |background, found| then(background, Existence::of(found)));
     }
 
-    fn send_synced<O: Operation + 'static>(
+    fn send_after_sync<O: Operation + 'static>(
         &self,
         op: O,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
@@ -210,7 +214,7 @@ impl Background {
 
     /// Sends a read that sets a watch, once. After a temporary failure, the caller has to send it
     /// again. `then` gets the reply, and must not block. Dropping the returned value removes the
-    /// watch. `None` if the session has ended: then `then` is not called.
+    /// watch. If the session has ended, returns `None` and does not call `then`.
     pub(crate) fn watch<O: Read + 'static>(
         &self,
         mut op: O,
@@ -234,7 +238,8 @@ impl Background {
     }
 
     /// Sends a read once, after `delay`, and calls `done` on the event thread. The read has no
-    /// deadline. Dropping the returned value removes its watch. Drop it if the read fails.
+    /// deadline. Dropping the returned value removes the read's watch. If the read fails, drop that
+    /// value.
     pub(crate) fn submit_with<O: Operation>(
         client: &Client,
         delay: Duration,
@@ -323,7 +328,8 @@ impl Background {
                     background.send_attempt(op, retry, delay, then);
                 }
             }
-            // The clean-up ends only now, when its next request is under way.
+            // Drop the guard only now, after any next request was queued, so that a detach keeps
+            // waiting.
             drop(clean_up);
         });
         let token = Completion::on_io_thread(run);
@@ -331,7 +337,8 @@ impl Background {
         let _ = scope.queue(frame, 1, encoded, token, epoch, Admission::Background(delay));
     }
 
-    /// Starts a clean-up `again`, after a backoff, if its `result` is `NoAuth`.
+    /// If `result` is `NoAuth`, calls `again` to repeat the clean-up with a backoff. Other refusals
+    /// end the clean-up.
     pub(crate) fn continue_after<T>(&self, result: Result<T>, again: impl FnOnce(&Self)) {
         match result {
             Err(error) if error.code() == Some(Code::NoAuth) => {
@@ -347,7 +354,8 @@ impl Background {
         }
     }
 
-    /// Counts the retry of a request that its sender builds anew, and that needs no backoff here.
+    /// Adds a retry to the client's counters, without a backoff. This is for requests that the
+    /// caller builds and sends again itself.
     fn count_retry(&self) {
         RetryPacer::default().count_retry(&self.scope.shared.counters.retries);
     }
