@@ -1,4 +1,4 @@
-//! The identities of a connection, and the checks of ACLs against them.
+//! Keeps the identities of a connection, and checks whether an ACL permits them an operation.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -17,17 +17,17 @@ const MAX_IDENTITIES: usize = 1000;
 pub(super) struct Identities {
     address: IpAddr,
     /// Ids of the form `user:hash`.
-    digests: Vec<String>,
-    is_super: bool,
+    digest_ids: Vec<String>,
+    is_super_user: bool,
 }
 
 impl Identities {
     pub(super) fn new(address: IpAddr) -> Self {
-        Self { address: address.to_canonical(), digests: Vec::new(), is_super: false }
+        Self { address: address.to_canonical(), digest_ids: Vec::new(), is_super_user: false }
     }
 
     /// Answers an auth packet. Any password is accepted: a wrong password is just another identity.
-    pub(super) fn add(
+    pub(super) fn add_credentials(
         &mut self,
         scheme: &str,
         credentials: Option<&[u8]>,
@@ -39,39 +39,40 @@ impl Identities {
             _ => return Err(Code::AuthFailed),
         };
         let hash = STANDARD.encode(sha1_smol::Sha1::from(text.as_bytes()).digest().bytes());
-        let id = format!("{}:{hash}", user(&text));
-        if !self.digests.contains(&id) {
-            if self.digests.len() >= MAX_IDENTITIES {
+        let id = format!("{}:{hash}", user_of_id(&text));
+        if !self.digest_ids.contains(&id) {
+            if self.digest_ids.len() >= MAX_IDENTITIES {
                 return Err(Code::AuthFailed);
             }
             let super_id = settings.super_digest.as_ref();
-            self.is_super |= super_id.is_some_and(|secret| secret.expose() == id.as_bytes());
-            self.digests.push(id);
+            self.is_super_user |= super_id.is_some_and(|secret| secret.expose() == id.as_bytes());
+            self.digest_ids.push(id);
         }
         Ok(())
     }
 
     /// Returns the scheme and user of each identity, for `whoAmI`.
-    pub(super) fn list(&self) -> Vec<(&'static str, String)> {
-        let mut list = vec![("ip", java_address(self.address))];
-        if self.is_super {
+    pub(super) fn schemes_and_users(&self) -> Vec<(&'static str, String)> {
+        let mut list = vec![("ip", format_address_like_java(self.address))];
+        if self.is_super_user {
             list.push(("super", String::new()));
         }
-        list.extend(self.digests.iter().map(|id| ("digest", user(id).to_owned())));
+        list.extend(self.digest_ids.iter().map(|id| ("digest", user_of_id(id).to_owned())));
         list
     }
 
     /// Succeeds if the ACL grants any one of the permissions.
-    pub(super) fn check(&self, acl: &[Acl], any_of: Permissions) -> Result<(), Code> {
-        let grants =
-            |entry: &Acl| entry.permissions.bits() & any_of.bits() != 0 && self.matches(entry);
-        if self.is_super || acl.iter().any(grants) { Ok(()) } else { Err(Code::NoAuth) }
+    pub(super) fn check_permission(&self, acl: &[Acl], any_of: Permissions) -> Result<(), Code> {
+        let grants = |entry: &Acl| {
+            entry.permissions.bits() & any_of.bits() != 0 && self.matches_acl_entry(entry)
+        };
+        if self.is_super_user || acl.iter().any(grants) { Ok(()) } else { Err(Code::NoAuth) }
     }
 
-    fn matches(&self, entry: &Acl) -> bool {
+    fn matches_acl_entry(&self, entry: &Acl) -> bool {
         match entry.scheme.as_str() {
             "world" => true,
-            "digest" => self.digests.contains(&entry.id),
+            "digest" => self.digest_ids.contains(&entry.id),
             "ip" => {
                 IpNetwork::parse(&entry.id).is_some_and(|network| network.contains(self.address))
             }
@@ -80,8 +81,9 @@ impl Identities {
     }
 
     /// Validates the ACL of a request, and returns the ACL to store. An `auth` entry expands to one
-    /// entry for each identity, so the size of the result is subtracted from `byte_budget`.
-    pub(super) fn resolve(
+    /// entry for each digest identity. To limit that growth, the size of each stored entry is
+    /// subtracted from `byte_budget`.
+    pub(super) fn resolve_acl(
         &self,
         requested: &[Acl],
         release: Release,
@@ -97,9 +99,9 @@ impl Identities {
                 acl.push(Acl::new(entry.permissions, scheme, id));
                 Ok(())
             };
-            if entry.scheme == "auth" && !self.digests.is_empty() {
-                self.digests.iter().try_for_each(|id| push("digest", id))?;
-            } else if is_valid(entry, release) {
+            if entry.scheme == "auth" && !self.digest_ids.is_empty() {
+                self.digest_ids.iter().try_for_each(|id| push("digest", id))?;
+            } else if is_valid_acl_entry(entry, release) {
                 push(&entry.scheme, &entry.id)?;
             } else {
                 return Err(Code::InvalidAcl);
@@ -112,31 +114,31 @@ impl Identities {
 /// Leaves out the hashes of passwords.
 impl fmt::Debug for Identities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.list()).finish()
+        f.debug_list().entries(self.schemes_and_users()).finish()
     }
 }
 
 /// Hides the password hash, as `getACL` does for a client without the permission ADMIN.
 pub(super) fn without_hash(entry: &Acl) -> Acl {
     match entry.scheme.as_str() {
-        "digest" => Acl::new(entry.permissions, "digest", format!("{}:x", user(&entry.id))),
+        "digest" => Acl::new(entry.permissions, "digest", format!("{}:x", user_of_id(&entry.id))),
         _ => entry.clone(),
     }
 }
 
 /// Formats an address as Java does, which does not compress the zeros of an IPv6 address.
-pub(super) fn java_address(address: IpAddr) -> String {
+pub(super) fn format_address_like_java(address: IpAddr) -> String {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_string(),
         IpAddr::V6(address) => address.segments().map(|part| format!("{part:x}")).join(":"),
     }
 }
 
-fn user(id: &str) -> &str {
+fn user_of_id(id: &str) -> &str {
     id.split_once(':').map_or(id, |(user, _)| user)
 }
 
-fn is_valid(entry: &Acl, release: Release) -> bool {
+fn is_valid_acl_entry(entry: &Acl, release: Release) -> bool {
     match entry.scheme.as_str() {
         "world" => entry.id == "anyone",
         // Apache's server ignores colons at the end.
@@ -147,7 +149,7 @@ fn is_valid(entry: &Acl, release: Release) -> bool {
     }
 }
 
-/// An id of the scheme `ip`: an address, and optionally the length of a prefix.
+/// The id in an `ip` ACL entry: an address with an optional prefix length, such as `10.0.0.0/8`.
 struct IpNetwork {
     address: IpAddr,
     /// The number of bits after the prefix.

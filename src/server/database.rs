@@ -1,4 +1,4 @@
-//! The nodes and sessions at one position of the log.
+//! The database: all nodes and sessions as of one zxid.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -24,9 +24,9 @@ pub(super) struct Database {
     nodes: HashMap<Arc<str>, Box<DataNode>>,
     pub(super) sessions: BTreeMap<i64, SessionRecord>,
     /// The containers and TTL nodes.
-    sweepable: BTreeSet<Arc<str>>,
-    /// The bytes of all paths and data.
-    size: usize,
+    sweepable_paths: BTreeSet<Arc<str>>,
+    /// The total size of all paths and node data.
+    total_bytes: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -42,8 +42,8 @@ pub(super) struct DataNode {
     pub(super) version: i32,
     pub(super) aversion: i32,
     /// The number of children ever created, which is also the next sequence number.
-    pub(super) sequence: i32,
-    /// The full paths of the children. They share their memory with the keys of `Database::nodes`.
+    pub(super) next_sequence: i32,
+    /// The full paths of the children. The strings are shared with the keys of `Database::nodes`.
     pub(super) children: BTreeSet<Arc<str>>,
 }
 
@@ -58,7 +58,8 @@ pub(super) struct SessionRecord {
 /// The result of applying a transaction.
 #[derive(Debug, Default)]
 pub(super) struct ApplyOutcome {
-    /// For each change, the node's new stat, or the default if the change returns no stat.
+    /// For each change, the node's new stat. A change without a stat, such as a delete, has
+    /// `Stat::default()`.
     pub(super) stats: Vec<Stat>,
     pub(super) events: Vec<NodeEvent>,
 }
@@ -79,7 +80,7 @@ impl DataNode {
             mtime_ms: time,
             version: 0,
             aversion: 0,
-            sequence: 0,
+            next_sequence: 0,
             children: BTreeSet::new(),
         }
     }
@@ -94,7 +95,7 @@ impl DataNode {
             mtime_ms: self.mtime_ms,
             version: self.version,
             // cversion = creates + deletes, and deletes = creates - children.
-            cversion: self.sequence.wrapping_mul(2).wrapping_sub(num_children),
+            cversion: self.next_sequence.wrapping_mul(2).wrapping_sub(num_children),
             aversion: self.aversion,
             ephemeral_owner: if let NodeKind::Ephemeral(owner) = self.kind { owner } else { 0 },
             data_length: length(self.data_len()),
@@ -112,7 +113,7 @@ impl DataNode {
 }
 
 impl Database {
-    /// The database of a server that was just installed.
+    /// Creates the database of a new server, which has only the reserved nodes.
     pub(super) fn new(settings: &Settings) -> Self {
         let mut database = Self::default();
         for path in RESERVED_PATHS {
@@ -124,13 +125,13 @@ impl Database {
                 let _ = database.insert(path, node);
             }
         }
-        database.publish_membership(settings);
+        database.write_config_node(settings);
         database
     }
 
-    pub(super) fn publish_membership(&mut self, settings: &Settings) {
-        // Fails only for 3.4, which has no such node.
-        let _ = self.replace_data(CONFIG_PATH, Some(settings.membership().as_bytes().into()));
+    pub(super) fn write_config_node(&mut self, settings: &Settings) {
+        // Fails only in release 3.4, which has no `/zookeeper/config`.
+        let _ = self.replace_data(CONFIG_PATH, Some(settings.membership_text().as_bytes().into()));
     }
 
     /// As on Apache's server, the empty path is another name of the root.
@@ -138,16 +139,16 @@ impl Database {
         self.nodes.get(if path.is_empty() { "/" } else { path }).map(|node| &**node)
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(super) fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
-    pub(super) fn size(&self) -> usize {
-        self.size
+    pub(super) fn total_bytes(&self) -> usize {
+        self.total_bytes
     }
 
     /// Iterates over the subtree of `top`, parents first.
-    pub(super) fn walk<'a>(
+    pub(super) fn walk_subtree<'a>(
         &'a self,
         top: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a DataNode)> {
@@ -160,8 +161,8 @@ impl Database {
         })
     }
 
-    pub(super) fn has_sweepable(&self) -> bool {
-        !self.sweepable.is_empty()
+    pub(super) fn has_sweepable_nodes(&self) -> bool {
+        !self.sweepable_paths.is_empty()
     }
 
     /// Returns the nodes that a sweep at `time_ms` deletes.
@@ -169,9 +170,9 @@ impl Database {
         let is_due = |node: &DataNode| match node.kind {
             _ if !node.children.is_empty() => false,
             NodeKind::Ttl(ttl) => time_ms.saturating_sub(node.mtime_ms) > millis(ttl),
-            _ => node.sequence > 0,
+            _ => node.next_sequence > 0,
         };
-        let due = self.sweepable.iter().filter(|path| self.node(path).is_some_and(is_due));
+        let due = self.sweepable_paths.iter().filter(|path| self.node(path).is_some_and(is_due));
         due.map(|path| path.to_string()).collect()
     }
 
@@ -203,8 +204,8 @@ impl Database {
                 self.insert(path, node)?;
                 let (parent_path, parent) = self.parent_mut(path)?;
                 // At `i32::MAX`, Apache's server updates neither the counter nor the pzxid.
-                if let Some(next) = parent.sequence.checked_add(1) {
-                    parent.sequence = next;
+                if let Some(next) = parent.next_sequence.checked_add(1) {
+                    parent.next_sequence = next;
                     parent.pzxid = zxid;
                 }
                 trigger(NodeEventKind::ChildrenChanged, parent_path, parent);
@@ -230,7 +231,7 @@ impl Database {
                 node.aversion = node.aversion.wrapping_add(1);
                 return Ok(Some(node.stat()));
             }
-            Change::SetSequence { path, next } => self.node_mut(path)?.sequence = *next,
+            Change::SetSequence { path, next } => self.node_mut(path)?.next_sequence = *next,
             Change::OpenSession { id, timeout, password } => {
                 self.open_session(*id, *timeout, password.clone())?;
             }
@@ -256,7 +257,7 @@ impl Database {
         Ok(())
     }
 
-    /// Adds a node, and leaves the counters of its parent as they are.
+    /// Adds a node without updating its parent's sequence counter or pzxid.
     pub(super) fn insert(&mut self, path: &str, mut node: DataNode) -> Result<(), ApplyError> {
         if path::validate(path).is_err() || self.nodes.contains_key(path) {
             return Err("a new node has an invalid path, or exists already");
@@ -273,13 +274,13 @@ impl Database {
                 node.acl = Arc::clone(&parent.acl);
             }
         }
-        if let Some(index) = self.index_of(node.kind)? {
+        if let Some(index) = self.path_set_for_kind(node.kind)? {
             if RESERVED_PATHS.contains(&path) {
                 return Err("a reserved node is not persistent");
             }
             index.insert(Arc::clone(&key));
         }
-        self.size += path.len() + node.data_len();
+        self.total_bytes += path.len() + node.data_len();
         self.nodes.insert(key, Box::new(node));
         Ok(())
     }
@@ -290,10 +291,10 @@ impl Database {
             return Err("a deleted node has children, or is reserved");
         }
         self.parent_mut(path)?.1.children.remove(path);
-        if let Some(index) = self.index_of(node.kind)? {
+        if let Some(index) = self.path_set_for_kind(node.kind)? {
             index.remove(path);
         }
-        self.size -= path.len() + node.data_len();
+        self.total_bytes -= path.len() + node.data_len();
         Ok(node)
     }
 
@@ -303,17 +304,20 @@ impl Database {
         data: Option<Arc<[u8]>>,
     ) -> Result<&mut DataNode, ApplyError> {
         let node = self.nodes.get_mut(path).ok_or(NO_NODE_ERROR)?;
-        self.size -= node.data_len();
+        self.total_bytes -= node.data_len();
         node.data = data;
-        self.size += node.data_len();
+        self.total_bytes += node.data_len();
         Ok(node)
     }
 
-    /// Returns the index of the nodes of this kind. Persistent nodes have no index.
-    fn index_of(&mut self, kind: NodeKind) -> Result<Option<&mut BTreeSet<Arc<str>>>, ApplyError> {
+    /// Returns the set that tracks the paths of nodes of this kind, or `None` for persistent nodes.
+    fn path_set_for_kind(
+        &mut self,
+        kind: NodeKind,
+    ) -> Result<Option<&mut BTreeSet<Arc<str>>>, ApplyError> {
         Ok(match kind {
             NodeKind::Persistent => None,
-            NodeKind::Container | NodeKind::Ttl(_) => Some(&mut self.sweepable),
+            NodeKind::Container | NodeKind::Ttl(_) => Some(&mut self.sweepable_paths),
             NodeKind::Ephemeral(owner) => {
                 let session = self.sessions.get_mut(&owner);
                 Some(&mut session.ok_or("an ephemeral node has no session")?.ephemerals)

@@ -3,7 +3,8 @@
 //! [`Ensemble`] takes bytes and the time, and returns [`Effect`]s. The same seed, input and times
 //! give the same effects. It speaks the wire protocol, but replicates nothing: there is one
 //! committed [`database::Database`], which all members share while they are up to date. A member
-//! that falls behind gets a copy, and keeps the transactions that it has not applied yet.
+//! that falls behind gets its own copy of the database, and queues the transactions that it has not
+//! applied yet.
 //!
 //! | question | file |
 //! |---|---|
@@ -23,7 +24,7 @@
 //!
 //! | what | limit | beyond it |
 //! |---|---|---|
-//! | a frame | [`Settings::max_frame`] | the connection is closed |
+//! | a frame | [`Settings::max_frame_bytes`] | the connection is closed |
 //! | connections of a member | [`Settings::max_connections`] | the new connection is closed |
 //! | watched paths of a connection | [`Settings::max_watches`] | the connection is closed |
 //! | time until the handshake | 10 s | the connection is closed |
@@ -37,7 +38,7 @@
 //!
 //! * SASL, quotas and reconfiguration are missing. Each use is reported as
 //!   [`Effect::Unimplemented`].
-//! * A request that ends too early closes its connection. Apache's server answers
+//! * A truncated request closes its connection. Apache's server answers
 //!   `MarshallingError`.
 //! * Text is sent as UTF-8. Apache's server writes a character beyond U+FFFF as two surrogates.
 //! * `/zookeeper/config` cannot be created. Apache's 3.4 allows that.
@@ -61,7 +62,7 @@ mod write;
 pub use ensemble::inspect::{MemberInfo, NodeInfo, Role, SessionInfo, WatchInfo};
 pub use ensemble::quorum::Lag;
 pub(crate) use ensemble::{Effect, Ensemble};
-pub(crate) use request::operations;
+pub(crate) use request::opcodes_and_paths;
 pub use settings::Release;
 pub(crate) use settings::{ServerError, Settings};
 pub use transaction::{Change, NodeKind, Transaction};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::auth::{Identities, without_hash};
 use super::database::{Database, shuffled};
-use super::reply::{multi_end, multi_error, multi_item};
+use super::reply::{write_multi_end, write_multi_error, write_multi_result_header};
 use super::request::{INVALID_MULTI_CODE, NodeRead, ReadRequest};
 use super::settings::{Release, Settings};
 use super::watches::{ConnectionId, NodeEventKind, WatchKind, WatchTable};
@@ -13,8 +13,8 @@ use crate::proto::code::Code;
 use crate::proto::jute::{Writer, length};
 use crate::proto::opcode::OpCode;
 
-/// The size limit of a multiRead's reply, in multiples of `Settings::max_frame`. Without a limit,
-/// one request could name a large node 50,000 times.
+/// The size limit of a multiRead's reply, in multiples of `Settings::max_frame_bytes`. Without a
+/// limit, one request could name a large node 50,000 times.
 const MAX_MULTI_READ_FRAMES: usize = 256;
 
 pub(super) struct ReadContext<'a> {
@@ -24,8 +24,8 @@ pub(super) struct ReadContext<'a> {
     pub(super) connection: ConnectionId,
     pub(super) session: i64,
     pub(super) identities: &'a Identities,
-    /// The frames of the events that go out before the reply.
-    pub(super) events: Vec<Vec<u8>>,
+    /// The events that the client missed while it was disconnected. They are sent before the reply.
+    pub(super) missed_event_frames: Vec<Vec<u8>>,
 }
 
 impl ReadContext<'_> {
@@ -36,20 +36,21 @@ impl ReadContext<'_> {
         let mut w = Writer::new(out);
         match read {
             ReadRequest::Ping => {}
-            ReadRequest::Invalid { only_writes } => {
-                // Apache's server has begun its reply when it meets the first write.
-                if *only_writes {
-                    multi_end(&mut w);
+            ReadRequest::InvalidMultiRead { has_only_writes } => {
+                // If the multiRead has only writes, Apache's server sends a multi's end marker
+                // along with the error code.
+                if *has_only_writes {
+                    write_multi_end(&mut w);
                 }
                 return Err(INVALID_MULTI_CODE);
             }
-            ReadRequest::Node(read) => self.node(read, &mut w)?,
-            ReadRequest::Multi(reads) => self.multi(reads, out)?,
-            ReadRequest::SetWatches { zxid, lists } => self.restore_watches(*zxid, lists),
+            ReadRequest::Node(read) => self.answer_node_read(read, &mut w)?,
+            ReadRequest::Multi(reads) => self.answer_multi_read(reads, out)?,
+            ReadRequest::SetWatches { zxid, path_lists } => self.restore_watches(*zxid, path_lists),
             ReadRequest::AddWatch { path, mode } => {
                 match mode {
-                    0 => self.watch(path, WatchKind::Persistent),
-                    1 => self.watch(path, WatchKind::Recursive),
+                    0 => self.add_watch(path, WatchKind::Persistent),
+                    1 => self.add_watch(path, WatchKind::Recursive),
                     _ => return Err(Code::MarshallingError),
                 }
                 w.i32(Code::Ok.raw());
@@ -65,10 +66,10 @@ impl ReadContext<'_> {
                 let session = self.database.sessions.get(&self.session);
                 let all = session.into_iter().flat_map(|session| &session.ephemerals);
                 let wanted = all.filter(|path| wants_all || path.starts_with(&**prefix));
-                self.list(wanted.map(|path| &**path), 0, &mut w);
+                self.write_shuffled_names(wanted.map(|path| &**path), 0, &mut w);
             }
             ReadRequest::WhoAmI => {
-                let identities = self.identities.list();
+                let identities = self.identities.schemes_and_users();
                 w.count(identities.len());
                 for (scheme, user) in identities {
                     w.string(scheme);
@@ -79,7 +80,7 @@ impl ReadContext<'_> {
         Ok(())
     }
 
-    fn node(&mut self, read: &NodeRead<'_>, w: &mut Writer<'_>) -> Result<(), Code> {
+    fn answer_node_read(&mut self, read: &NodeRead<'_>, w: &mut Writer<'_>) -> Result<(), Code> {
         let NodeRead { op, path, watch } = read;
         let node = self.database.node(path);
         if *op == OpCode::Exists {
@@ -88,21 +89,21 @@ impl ReadContext<'_> {
             }
             if self.settings.release >= Release::V3_9 {
                 if let Some(node) = node {
-                    self.identities.check(&node.acl, Permissions::READ)?;
+                    self.identities.check_permission(&node.acl, Permissions::READ)?;
                 }
             }
             if *watch {
-                self.watch(path, WatchKind::Data);
+                self.add_watch(path, WatchKind::Data);
             }
             node.ok_or(Code::NoNode)?.stat().encode(w);
             return Ok(());
         }
         let node = node.ok_or(Code::NoNode)?;
-        let is_admin = || self.identities.check(&node.acl, Permissions::ADMIN).is_ok();
+        let is_admin = || self.identities.check_permission(&node.acl, Permissions::ADMIN).is_ok();
         if *op == OpCode::GetAcl && is_admin() {
             Acl::encode_all(&node.acl, w);
         } else {
-            self.identities.check(&node.acl, Permissions::READ)?;
+            self.identities.check_permission(&node.acl, Permissions::READ)?;
             match op {
                 OpCode::GetData => w.buffer(node.data.as_deref()),
                 OpCode::GetAcl => {
@@ -110,18 +111,18 @@ impl ReadContext<'_> {
                 }
                 OpCode::GetAllChildrenNumber => w.i32(length(match &**path {
                     // Apache's server counts the paths that begin with `path` and a slash.
-                    "" => self.database.len(),
-                    "/" => self.database.len() - 1,
-                    _ => self.database.walk(path).skip(1).count(),
+                    "" => self.database.node_count(),
+                    "/" => self.database.node_count() - 1,
+                    _ => self.database.walk_subtree(path).skip(1).count(),
                 })),
-                _ => self.list(node.child_names(), node.pzxid, w),
+                _ => self.write_shuffled_names(node.child_names(), node.pzxid, w),
             }
         }
         if matches!(op, OpCode::GetData | OpCode::GetAcl | OpCode::GetChildren2) {
             node.stat().encode(w);
         }
         if *watch {
-            self.watch(
+            self.add_watch(
                 path,
                 if *op == OpCode::GetData { WatchKind::Data } else { WatchKind::Children },
             );
@@ -129,31 +130,31 @@ impl ReadContext<'_> {
         Ok(())
     }
 
-    fn multi(&mut self, reads: &[NodeRead<'_>], out: &mut Vec<u8>) -> Result<(), Code> {
+    fn answer_multi_read(&mut self, reads: &[NodeRead<'_>], out: &mut Vec<u8>) -> Result<(), Code> {
         let header_len = out.len();
         for read in reads {
             let start = out.len();
-            if start / MAX_MULTI_READ_FRAMES > self.settings.max_frame {
+            if start / MAX_MULTI_READ_FRAMES > self.settings.max_frame_bytes {
                 out.truncate(header_len);
                 return Err(Code::MarshallingError);
             }
-            multi_item(&mut Writer::new(out), read.op.raw());
-            if let Err(code) = self.node(read, &mut Writer::new(out)) {
+            write_multi_result_header(&mut Writer::new(out), read.op.raw());
+            if let Err(code) = self.answer_node_read(read, &mut Writer::new(out)) {
                 out.truncate(start);
-                multi_error(&mut Writer::new(out), code);
+                write_multi_error(&mut Writer::new(out), code);
             }
         }
-        multi_end(&mut Writer::new(out));
+        write_multi_end(&mut Writer::new(out));
         Ok(())
     }
 
-    /// Fires the one-time watches whose nodes have changed after `client_zxid`, and sets all
-    /// others.
-    fn restore_watches(&mut self, client_zxid: i64, lists: &[Vec<Cow<'_, str>>; 5]) {
+    /// Handles `setWatches`. If a node has changed after `client_zxid`, its one-time watch fires at
+    /// once. All other watches are set again.
+    fn restore_watches(&mut self, client_zxid: i64, path_lists: &[Vec<Cow<'_, str>>; 5]) {
         use WatchKind::*;
-        // `None` is the list of watches on missing nodes.
+        // `None` stands for the `exists` watches, which the client set on missing nodes.
         let kinds = [Some(Data), None, Some(Children), Some(Persistent), Some(Recursive)];
-        for (kind, paths) in kinds.into_iter().zip(lists) {
+        for (kind, paths) in kinds.into_iter().zip(path_lists) {
             for path in paths {
                 let missed = match (kind, self.database.node(path)) {
                     (None, Some(_)) => NodeEventKind::Created,
@@ -165,20 +166,25 @@ impl ReadContext<'_> {
                         NodeEventKind::ChildrenChanged
                     }
                     _ => {
-                        self.watch(path, kind.unwrap_or(Data));
+                        self.add_watch(path, kind.unwrap_or(Data));
                         continue;
                     }
                 };
-                self.events.push(missed.frame(path, -1));
+                self.missed_event_frames.push(missed.event_frame(path, -1));
             }
         }
     }
 
-    fn watch(&mut self, path: &str, kind: WatchKind) {
+    fn add_watch(&mut self, path: &str, kind: WatchKind) {
         self.watches.add(self.connection, path, kind, self.settings.release);
     }
 
-    fn list<'n>(&self, names: impl Iterator<Item = &'n str>, salt: i64, w: &mut Writer<'_>) {
+    fn write_shuffled_names<'n>(
+        &self,
+        names: impl Iterator<Item = &'n str>,
+        salt: i64,
+        w: &mut Writer<'_>,
+    ) {
         let names = shuffled(names, self.settings.seed, salt);
         w.count(names.len());
         for name in names {

@@ -43,22 +43,22 @@ impl ReplyFrame {
     }
 }
 
-/// Begins the result of one operation of a multi.
-pub(super) fn multi_item(w: &mut Writer<'_>, opcode: i32) {
-    multi_header(w, opcode, false, 0);
+/// Writes the header that precedes each successful result in a multi's reply.
+pub(super) fn write_multi_result_header(w: &mut Writer<'_>, opcode: i32) {
+    write_multi_header(w, opcode, false, 0);
 }
 
-/// Writes the whole result of an operation of a multi that was not applied.
-pub(super) fn multi_error(w: &mut Writer<'_>, code: Code) {
-    multi_header(w, -1, false, code.raw());
+/// Writes one error result, with its header, into a multi's reply.
+pub(super) fn write_multi_error(w: &mut Writer<'_>, code: Code) {
+    write_multi_header(w, -1, false, code.raw());
     w.i32(code.raw());
 }
 
-pub(super) fn multi_end(w: &mut Writer<'_>) {
-    multi_header(w, -1, true, -1);
+pub(super) fn write_multi_end(w: &mut Writer<'_>) {
+    write_multi_header(w, -1, true, -1);
 }
 
-fn multi_header(w: &mut Writer<'_>, opcode: i32, done: bool, err: i32) {
+fn write_multi_header(w: &mut Writer<'_>, opcode: i32, done: bool, err: i32) {
     w.i32(opcode);
     w.bool(done);
     w.i32(err);

@@ -29,10 +29,10 @@ pub(super) enum ReadRequest<'a> {
     Ping,
     Node(NodeRead<'a>),
     Multi(Vec<NodeRead<'a>>),
-    /// `lists` has the paths of the data, exists, child, persistent and recursive watches.
+    /// `path_lists` has the paths of the data, exists, child, persistent and recursive watches.
     SetWatches {
         zxid: i64,
-        lists: [Vec<Path<'a>>; 5],
+        path_lists: [Vec<Path<'a>>; 5],
     },
     AddWatch {
         path: Path<'a>,
@@ -51,8 +51,8 @@ pub(super) enum ReadRequest<'a> {
     },
     WhoAmI,
     /// A multiRead with an operation that is not a read.
-    Invalid {
-        only_writes: bool,
+    InvalidMultiRead {
+        has_only_writes: bool,
     },
 }
 
@@ -72,10 +72,10 @@ pub(super) enum WriteRequest<'a> {
 pub(super) struct NodeWrite<'a> {
     pub(super) op: OpCode,
     pub(super) path: Path<'a>,
-    pub(super) action: Action<'a>,
+    pub(super) action: WriteAction<'a>,
 }
 
-pub(super) enum Action<'a> {
+pub(super) enum WriteAction<'a> {
     Create(CreateArguments<'a>),
     Delete {
         version: i32,
@@ -91,7 +91,7 @@ pub(super) enum Action<'a> {
     Check {
         version: i32,
     },
-    /// Fails the whole multi, unless an earlier operation fails.
+    /// An operation that is invalid in a multi. If the checks reach it, the multi fails as a whole.
     Invalid,
 }
 
@@ -99,11 +99,11 @@ pub(super) struct CreateArguments<'a> {
     pub(super) data: Option<&'a [u8]>,
     pub(super) acl: Vec<Acl>,
     pub(super) flags: i32,
-    /// -1 if the request has none.
+    /// -1 if the request has no TTL.
     pub(super) ttl_ms: i64,
 }
 
-/// The meaning of the flags of a create.
+/// The decoded `flags` field of a create request.
 #[derive(Clone, Copy, Default)]
 pub(super) struct CreateFlags {
     pub(super) ephemeral: bool,
@@ -127,9 +127,9 @@ impl CreateFlags {
     }
 }
 
-/// Decodes a handshake. The second value says whether it had the read-only byte, which clients
+/// Decodes a handshake. The `bool` is true if the handshake has the read-only byte, which clients
 /// before 3.4 do not send.
-pub(super) fn handshake(body: &[u8]) -> Result<(ConnectRequest<'_>, bool)> {
+pub(super) fn decode_handshake(body: &[u8]) -> Result<(ConnectRequest<'_>, bool)> {
     let mut r = Reader::new(body);
     let _protocol_version = r.i32()?;
     let last_zxid = r.i64()?;
@@ -142,9 +142,9 @@ pub(super) fn handshake(body: &[u8]) -> Result<(ConnectRequest<'_>, bool)> {
 }
 
 /// Returns the opcode and path of the request in `frame`, which includes the length prefix. For a
-/// multi, the opcode and path of each operation follow. The path is empty if the request has none,
-/// and the list is empty if the frame cannot be decoded.
-pub(crate) fn operations(frame: &[u8]) -> Vec<(i32, String)> {
+/// multi, the list continues with an entry for each operation. A request without a path gets an
+/// empty path. If the frame cannot be decoded, the list is empty.
+pub(crate) fn opcodes_and_paths(frame: &[u8]) -> Vec<(i32, String)> {
     let mut r = Reader::new(frame);
     let Ok(_len) = r.i32() else { return Vec::new() };
     let Ok(_xid) = r.i32() else { return Vec::new() };
@@ -190,20 +190,22 @@ impl<'a> ClientRequest<'a> {
                 Self::Read(ReadRequest::Node(NodeRead { op, path: r.text()?, watch: false }))
             }
             Multi => Self::Write(
-                multi(r, release)?
+                decode_multi(r, release)?
                     .map_or(WriteRequest::Refused(INVALID_MULTI_CODE), WriteRequest::Multi),
             ),
-            MultiRead => Self::Read(multi_read(&mut r.clone())?.map_or_else(
-                || ReadRequest::Invalid { only_writes: matches!(multi(r, release), Ok(Some(_))) },
+            MultiRead => Self::Read(decode_multi_read(&mut r.clone())?.map_or_else(
+                || ReadRequest::InvalidMultiRead {
+                    has_only_writes: matches!(decode_multi(r, release), Ok(Some(_))),
+                },
                 ReadRequest::Multi,
             )),
             SetWatches | SetWatches2 => {
                 let zxid = r.i64()?;
-                let mut lists = <[_; 5]>::default();
-                for list in lists.iter_mut().take(if op == SetWatches { 3 } else { 5 }) {
+                let mut path_lists = <[_; 5]>::default();
+                for list in path_lists.iter_mut().take(if op == SetWatches { 3 } else { 5 }) {
                     *list = r.vector(4, Reader::text)?;
                 }
-                Self::Read(ReadRequest::SetWatches { zxid, lists })
+                Self::Read(ReadRequest::SetWatches { zxid, path_lists })
             }
             AddWatch => Self::Read(ReadRequest::AddWatch { path: r.text()?, mode: r.i32()? }),
             CheckWatches => {
@@ -233,11 +235,11 @@ impl<'a> NodeWrite<'a> {
     fn decode(op: OpCode, r: &mut Reader<'a>) -> Result<Self> {
         let path = r.text()?;
         let action = match op {
-            OpCode::Delete => Action::Delete { version: r.i32()? },
-            OpCode::Check => Action::Check { version: r.i32()? },
-            OpCode::SetData => Action::SetData { data: r.buffer()?, version: r.i32()? },
-            OpCode::SetAcl => Action::SetAcl { acl: Acl::decode_all(r)?, version: r.i32()? },
-            _ => Action::Create(CreateArguments {
+            OpCode::Delete => WriteAction::Delete { version: r.i32()? },
+            OpCode::Check => WriteAction::Check { version: r.i32()? },
+            OpCode::SetData => WriteAction::SetData { data: r.buffer()?, version: r.i32()? },
+            OpCode::SetAcl => WriteAction::SetAcl { acl: Acl::decode_all(r)?, version: r.i32()? },
+            _ => WriteAction::Create(CreateArguments {
                 data: r.buffer()?,
                 acl: Acl::decode_all(r)?,
                 flags: r.i32()?,
@@ -247,10 +249,10 @@ impl<'a> NodeWrite<'a> {
         Ok(Self { op, path, action })
     }
 
-    /// Inside a multi, Apache's server derives the operation of a create from its flags. Returns
-    /// `None` if the flags make it refuse the whole request.
+    /// Inside a multi, Apache's server derives a create's opcode from its flags, and so does this
+    /// function. Returns `None` if that server refuses the whole request because of the flags.
     fn normalize_for_multi(mut self, release: Release) -> Option<Self> {
-        let Action::Create(create) = &mut self.action else { return Some(self) };
+        let WriteAction::Create(create) = &mut self.action else { return Some(self) };
         let keeps_op = release >= Release::V3_9 && self.op != OpCode::CreateTtl;
         self.op = match CreateFlags::from_flags(create.flags, release) {
             Some(CreateFlags { ttl: true, .. }) if self.op == OpCode::CreateTtl => {
@@ -258,7 +260,7 @@ impl<'a> NodeWrite<'a> {
             }
             Some(CreateFlags { ttl: true, .. }) if keeps_op => return None,
             Some(CreateFlags { ttl: true, .. }) => {
-                return Some(Self { action: Action::Invalid, ..self });
+                return Some(Self { action: WriteAction::Invalid, ..self });
             }
             Some(CreateFlags { container: true, .. }) => OpCode::CreateContainer,
             None if keeps_op => return None,
@@ -277,7 +279,7 @@ fn supported_opcode(opcode: i32, release: Release) -> Option<OpCode> {
     OpCode::from_raw(opcode).filter(|op| release > Release::V3_4 || !op.needs_server_3_5())
 }
 
-/// The opcode of the next operation of a multi, or `None` at its end.
+/// Reads the next operation header of a multi. Returns its opcode, or `None` for the end marker.
 fn next_opcode(r: &mut Reader<'_>) -> Result<Option<i32>> {
     let opcode = r.i32()?;
     let done = r.bool()?;
@@ -285,7 +287,7 @@ fn next_opcode(r: &mut Reader<'_>) -> Result<Option<i32>> {
     Ok(if done { None } else { Some(opcode) })
 }
 
-fn multi<'a>(r: &mut Reader<'a>, release: Release) -> Result<Option<Vec<NodeWrite<'a>>>> {
+fn decode_multi<'a>(r: &mut Reader<'a>, release: Release) -> Result<Option<Vec<NodeWrite<'a>>>> {
     use OpCode::*;
     let mut writes = Vec::new();
     while let Some(opcode) = next_opcode(r)? {
@@ -302,13 +304,13 @@ fn multi<'a>(r: &mut Reader<'a>, release: Release) -> Result<Option<Vec<NodeWrit
     Ok(Some(writes))
 }
 
-fn multi_read<'a>(r: &mut Reader<'a>) -> Result<Option<Vec<NodeRead<'a>>>> {
+fn decode_multi_read<'a>(r: &mut Reader<'a>) -> Result<Option<Vec<NodeRead<'a>>>> {
     let mut reads = Vec::new();
     while let Some(opcode) = next_opcode(r)? {
         let Some(op @ (OpCode::GetData | OpCode::GetChildren)) = OpCode::from_raw(opcode) else {
             return Ok(None);
         };
-        // Apache's server sets no watches here.
+        // Apache's server ignores the watch flag inside a multiRead.
         let path = r.text()?;
         let _watch = r.bool()?;
         reads.push(NodeRead { op, path, watch: false });

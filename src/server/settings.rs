@@ -21,7 +21,7 @@ pub enum Release {
 }
 
 impl Release {
-    pub(super) fn number(self) -> &'static str {
+    pub(super) fn version_string(self) -> &'static str {
         match self {
             Self::V3_4 => "3.4.14",
             Self::V3_8_0 => "3.8.0",
@@ -30,12 +30,12 @@ impl Release {
     }
 }
 
-/// Why the server did not start, or did not do what a test asked of it.
+/// Why the server failed to start, or refused a test's command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ServerError {
     /// A setting is outside its limits.
     #[error("{0}")]
-    Setting(&'static str),
+    InvalidSetting(&'static str),
     /// The ensemble has no member with this number.
     #[error("there is no member {0}")]
     NoMember(usize),
@@ -50,10 +50,10 @@ pub(crate) enum ServerError {
     NoQuorum,
     /// The member's state does not allow the command.
     #[error("{0}")]
-    State(&'static str),
+    WrongMemberState(&'static str),
     /// A snapshot or a stored transaction cannot be read.
     #[error("{0}")]
-    Data(String),
+    UnreadableData(String),
 }
 
 pub(super) type Result<T> = std::result::Result<T, ServerError>;
@@ -76,7 +76,7 @@ pub(crate) struct Settings {
     /// deletes them.
     pub(crate) sweep_interval: Option<Duration>,
     /// Apache's `jute.maxbuffer`.
-    pub(crate) max_frame: usize,
+    pub(crate) max_frame_bytes: usize,
     /// How many connections each member accepts.
     pub(crate) max_connections: usize,
     /// How many paths one connection may watch.
@@ -85,14 +85,15 @@ pub(crate) struct Settings {
     pub(crate) ttl_nodes: bool,
     /// Whether members without a quorum serve reads.
     pub(crate) read_only: bool,
-    /// The `digest` id that passes every ACL.
+    /// The `digest` id of the super user, whom no ACL restricts.
     pub(crate) super_digest: Option<Secret>,
-    /// Where clients reach each member, for `conf` and `/zookeeper/config`. May be empty.
+    /// The client address of each member, as `conf` and `/zookeeper/config` report it. May be
+    /// empty.
     pub(crate) addresses: Vec<SocketAddr>,
-    /// Whether all transactions are kept.
-    pub(crate) history: bool,
-    /// Whether each transaction is reported as an effect.
-    pub(crate) journal: bool,
+    /// Whether all transactions are kept for `Ensemble::history`.
+    pub(crate) keep_history: bool,
+    /// Whether each transaction is reported as an `Effect::Committed`, for a journal.
+    pub(crate) report_commits: bool,
 }
 
 impl Default for Settings {
@@ -106,15 +107,15 @@ impl Default for Settings {
             max_session_timeout: None,
             sync_limit: 5,
             sweep_interval: Some(Duration::from_secs(60)),
-            max_frame: 0xfffff,
+            max_frame_bytes: 0xfffff,
             max_connections: 10_000,
             max_watches: 4_000_000,
             ttl_nodes: true,
             read_only: false,
             super_digest: None,
             addresses: Vec::new(),
-            history: false,
-            journal: false,
+            keep_history: false,
+            report_commits: false,
         }
     }
 }
@@ -122,9 +123,9 @@ impl Default for Settings {
 impl Settings {
     pub(super) fn validate(&self) -> Result<()> {
         let require =
-            |holds: bool, rule| if holds { Ok(()) } else { Err(ServerError::Setting(rule)) };
+            |holds: bool, rule| if holds { Ok(()) } else { Err(ServerError::InvalidSetting(rule)) };
         let is_valid_ms = |time: i64| (1..=i64::from(i32::MAX)).contains(&time);
-        let (min, max) = self.session_timeouts();
+        let (min, max) = self.session_timeout_range_ms();
         require((1..=9).contains(&self.members), "an ensemble must have 1 to 9 members")?;
         require((1..=3_600_000).contains(&self.tick_ms()), "a tick must last 1 ms to 1 hour")?;
         require(is_valid_ms(min) && is_valid_ms(max), "a session timeout must be 1 ms to 24 days")?;
@@ -132,7 +133,7 @@ impl Settings {
         require(self.sync_limit > 0, "the sync limit must be at least 1 tick")?;
         let sweeps = self.sweep_interval.map(millis).is_none_or(is_valid_ms);
         require(sweeps, "the interval of sweeps must be 1 ms to 24 days")?;
-        let frames = (1 << 10..=1 << 30).contains(&self.max_frame);
+        let frames = (1 << 10..=1 << 30).contains(&self.max_frame_bytes);
         require(frames, "the limit on frames must be 1 KiB to 1 GiB")?;
         require(self.max_connections > 0, "the limit on connections must be at least 1")?;
         let addresses = [0, self.members].contains(&self.addresses.len());
@@ -144,7 +145,7 @@ impl Settings {
     }
 
     /// Returns the minimum and maximum session timeout, in milliseconds.
-    pub(super) fn session_timeouts(&self) -> (i64, i64) {
+    pub(super) fn session_timeout_range_ms(&self) -> (i64, i64) {
         let or_ticks = |given: Option<_>, ticks| {
             millis(given.unwrap_or_else(|| self.tick.saturating_mul(ticks)))
         };
@@ -153,7 +154,7 @@ impl Settings {
 
     /// The text of `/zookeeper/config`. The format requires a quorum port and an election port, so
     /// the text has the default ports, although nothing listens on them.
-    pub(super) fn membership(&self) -> String {
+    pub(super) fn membership_text(&self) -> String {
         if self.members == 1 {
             return String::new();
         }
@@ -169,6 +170,6 @@ pub(super) fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-pub(super) fn duration(millis: i64) -> Duration {
+pub(super) fn duration_from_millis(millis: i64) -> Duration {
     Duration::from_millis(u64::try_from(millis).unwrap_or(0))
 }

@@ -1,15 +1,15 @@
 //! Snapshots and transactions as bytes, for a driver that keeps them in files.
 //!
-//! Both begin with a magic number of four letters, and the version of the format. The rest is
-//! encoded as on the wire. They hold the passwords of sessions. Length prefixes and checksums are
-//! left to the writer of the file.
+//! A snapshot or transaction begins with a four-letter magic number and the format version. The
+//! rest is encoded as on the wire, and includes session passwords. The code that writes the file
+//! adds any length prefixes and checksums.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::database::{DataNode, Database};
-use super::settings::{ServerError, Settings, duration, millis};
+use super::settings::{ServerError, Settings, duration_from_millis, millis};
 use super::transaction::{Change, NodeKind, Transaction};
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
@@ -22,7 +22,7 @@ const FORMAT_VERSION: i32 = 1;
 
 type Result<T> = std::result::Result<T, DecodeError>;
 
-pub(super) fn snapshot(database: &Database) -> Vec<u8> {
+pub(super) fn encode_snapshot(database: &Database) -> Vec<u8> {
     let mut out = SNAPSHOT_MAGIC.to_vec();
     let w = &mut Writer::new(&mut out);
     w.i32(FORMAT_VERSION);
@@ -31,20 +31,20 @@ pub(super) fn snapshot(database: &Database) -> Vec<u8> {
     for (id, session) in &database.sessions {
         write_session(w, *id, session.timeout, &session.password);
     }
-    w.count(database.len());
-    for (path, node) in database.walk("/") {
+    w.count(database.node_count());
+    for (path, node) in database.walk_subtree("/") {
         write_node(w, path, node.data.as_deref(), &node.acl, node.kind);
         for field in [node.czxid, node.mzxid, node.pzxid, node.ctime_ms, node.mtime_ms] {
             w.i64(field);
         }
-        for field in [node.version, node.aversion, node.sequence] {
+        for field in [node.version, node.aversion, node.next_sequence] {
             w.i32(field);
         }
     }
     out
 }
 
-pub(super) fn transaction(transaction: &Transaction) -> Vec<u8> {
+pub(super) fn encode_transaction(transaction: &Transaction) -> Vec<u8> {
     let mut out = TRANSACTION_MAGIC.to_vec();
     let w = &mut Writer::new(&mut out);
     w.i32(FORMAT_VERSION);
@@ -62,26 +62,28 @@ pub(super) fn transaction(transaction: &Transaction) -> Vec<u8> {
 }
 
 /// Builds the database from a snapshot, or from an empty database, and the transactions after it.
-pub(super) fn load<'a>(
+pub(super) fn load_database<'a>(
     settings: &Settings,
     snapshot: Option<&[u8]>,
     transactions: impl IntoIterator<Item = &'a [u8]>,
 ) -> std::result::Result<Database, ServerError> {
     let mut database = match snapshot {
-        Some(bytes) => read(bytes, SNAPSHOT_MAGIC, read_snapshot)
-            .map_err(|why| ServerError::Data(format!("cannot read the snapshot: {why}")))?,
+        Some(bytes) => decode_record(bytes, SNAPSHOT_MAGIC, read_snapshot).map_err(|why| {
+            ServerError::UnreadableData(format!("cannot read the snapshot: {why}"))
+        })?,
         None => Database::new(settings),
     };
     for (number, bytes) in (1_u64..).zip(transactions) {
-        replay(&mut database, bytes)
-            .map_err(|why| ServerError::Data(format!("cannot read transaction {number}: {why}")))?;
+        replay(&mut database, bytes).map_err(|why| {
+            ServerError::UnreadableData(format!("cannot read transaction {number}: {why}"))
+        })?;
     }
-    database.publish_membership(settings);
+    database.write_config_node(settings);
     Ok(database)
 }
 
 fn replay(database: &mut Database, bytes: &[u8]) -> std::result::Result<(), String> {
-    let transaction = read(bytes, TRANSACTION_MAGIC, read_transaction)?;
+    let transaction = decode_record(bytes, TRANSACTION_MAGIC, read_transaction)?;
     let last = database.zxid;
     let zxid = transaction.zxid;
     if zxid <= last {
@@ -94,7 +96,7 @@ fn replay(database: &mut Database, bytes: &[u8]) -> std::result::Result<(), Stri
     database.apply(&transaction).map(drop).map_err(str::to_owned)
 }
 
-fn read<T>(
+fn decode_record<T>(
     bytes: &[u8],
     magic: [u8; 4],
     contents: fn(&mut Reader<'_>) -> Result<T>,
@@ -133,12 +135,12 @@ fn read_snapshot(r: &mut Reader<'_>) -> Result<Database> {
             mtime_ms: r.i64()?,
             version: r.i32()?,
             aversion: r.i32()?,
-            sequence: r.i32()?,
+            next_sequence: r.i32()?,
             children: BTreeSet::new(),
         };
         database.insert(&path, node).map_err(|why| r.error(why))?;
     }
-    if database.len() == 0 { Err(r.error("no root")) } else { Ok(database) }
+    if database.node_count() == 0 { Err(r.error("no root")) } else { Ok(database) }
 }
 
 fn read_transaction(r: &mut Reader<'_>) -> Result<Transaction> {
@@ -153,7 +155,7 @@ fn read_transaction(r: &mut Reader<'_>) -> Result<Transaction> {
     })
 }
 
-/// The upper limit leaves room for all later transactions and epochs.
+/// Reads a zxid. It must be below 2^62, so that later transactions and epochs cannot overflow it.
 fn read_zxid(r: &mut Reader<'_>) -> Result<i64> {
     let zxid = r.i64()?;
     if (0..1 << 62).contains(&zxid) { Ok(zxid) } else { Err(r.error("impossible zxid")) }
@@ -235,7 +237,7 @@ fn read_kind(r: &mut Reader<'_>) -> Result<NodeKind> {
         (0, _) => Ok(NodeKind::Persistent),
         (1, owner) => Ok(NodeKind::Ephemeral(owner)),
         (2, _) => Ok(NodeKind::Container),
-        (3, ttl) => Ok(NodeKind::Ttl(duration(ttl))),
+        (3, ttl) => Ok(NodeKind::Ttl(duration_from_millis(ttl))),
         _ => Err(r.error("unknown kind of node")),
     }
 }
@@ -247,5 +249,5 @@ fn write_session(w: &mut Writer<'_>, id: i64, timeout: Duration, password: &Secr
 }
 
 fn read_session(r: &mut Reader<'_>) -> Result<(i64, Duration, Secret)> {
-    Ok((r.i64()?, duration(r.i32()?.into()), r.buffer()?.unwrap_or_default().into()))
+    Ok((r.i64()?, duration_from_millis(r.i32()?.into()), r.buffer()?.unwrap_or_default().into()))
 }

@@ -41,7 +41,7 @@ impl<K: Copy + Ord> Timers<K> {
     }
 
     /// Removes the earliest timer that is due.
-    pub(super) fn pop(&mut self, now: i64) -> Option<K> {
+    pub(super) fn pop_due(&mut self, now: i64) -> Option<K> {
         let &(_, key) = self.by_time.first().filter(|(due, _)| *due <= now)?;
         self.cancel(key);
         Some(key)

@@ -1,4 +1,4 @@
-//! The entries of the log.
+//! The entries of the transaction log.
 
 use std::sync::Arc;
 use std::time::Duration;

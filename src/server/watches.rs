@@ -1,7 +1,8 @@
 //! The watches that the connections of one member have set.
 //!
 //! Apache's server has one table for data watches and one for child watches. A persistent watch is
-//! in both, and so is a recursive watch before 3.9. Here each table is a group of bits in one mask.
+//! in both tables. Before 3.9, a recursive watch is in both too. This module keeps one bit mask for
+//! each connection and path, with a group of bits for each table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub(super) enum NodeEventKind {
     ChildrenChanged = 4,
 }
 
-/// A change that watches may wait for.
+/// A change to a node, which may trigger watches.
 #[derive(Debug)]
 pub(super) struct NodeEvent {
     pub(super) event: NodeEventKind,
@@ -56,7 +57,7 @@ pub(super) struct WatchTable {
     by_path: BTreeMap<Arc<str>, BTreeMap<ConnectionId, ModeMask>>,
     by_connection: BTreeMap<ConnectionId, BTreeSet<Arc<str>>>,
     /// The number of recursive watches. While it is 0, `fire` skips the ancestors of a path.
-    recursive: usize,
+    recursive_count: usize,
 }
 
 type ModeMask = u8;
@@ -83,7 +84,7 @@ impl WatchKind {
 }
 
 impl NodeEventKind {
-    pub(super) fn frame(self, path: &str, zxid: i64) -> Vec<u8> {
+    pub(super) fn event_frame(self, path: &str, zxid: i64) -> Vec<u8> {
         const CONNECTED: i32 = 3;
         let mut out = Vec::with_capacity(32 + path.len());
         let start = begin_frame(&mut out);
@@ -104,10 +105,10 @@ impl WatchTable {
             WatchKind::Children => (CHILD_TABLE, CHILDREN),
             WatchKind::Persistent | WatchKind::Recursive => (ALL_MODES, kind.modes()),
         };
-        self.set(id, path, self.get(id, path) & !replaced | added);
+        self.set_modes(id, path, self.modes_of(id, path) & !replaced | added);
     }
 
-    /// Answers checkWatches, for the type of watcher on the wire.
+    /// Answers `checkWatches`. `watcher_type` is the number in the request.
     pub(super) fn check(
         &self,
         id: ConnectionId,
@@ -117,13 +118,13 @@ impl WatchTable {
     ) -> Result<(), Code> {
         let wanted = modes_of_watcher_type(watcher_type, release)?;
         let present = if release >= Release::V3_9 {
-            self.get(id, path)
+            self.modes_of(id, path)
         } else if path.is_empty() {
             0
         } else {
             // Older servers do not check which connection owns the watch. If a table has recursive
-            // watches but no watch on the path, they search the ancestors, which fails for a
-            // relative path.
+            // watches but no watch on the path, those servers search the path's ancestors. That
+            // search fails for a relative path.
             let present = self.watchers(path).fold(0, |all, (_, modes)| all | modes);
             let searches_ancestors = |table: ModeMask| {
                 let has_recursive = || self.entries().any(|it| it.2 & table & ANY_RECURSIVE != 0);
@@ -142,7 +143,7 @@ impl WatchTable {
         if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
     }
 
-    /// Answers removeWatches, for the type of watcher on the wire.
+    /// Answers `removeWatches`. `watcher_type` is the number in the request.
     pub(super) fn remove(
         &mut self,
         id: ConnectionId,
@@ -151,14 +152,14 @@ impl WatchTable {
         release: Release,
     ) -> Result<(), Code> {
         let wanted = modes_of_watcher_type(watcher_type, release)?;
-        let present = self.get(id, path);
-        self.set(id, path, present & !wanted);
+        let present = self.modes_of(id, path);
+        self.set_modes(id, path, present & !wanted);
         if present & wanted == 0 { Err(Code::NoWatcher) } else { Ok(()) }
     }
 
     pub(super) fn remove_connection(&mut self, id: ConnectionId) {
         for path in self.by_connection.remove(&id).unwrap_or_default() {
-            self.set(id, &path, 0);
+            self.set_modes(id, &path, 0);
         }
     }
 
@@ -169,24 +170,24 @@ impl WatchTable {
             NodeEventKind::ChildrenChanged => CHILDREN | PERSISTENT_CHILDREN,
             NodeEventKind::Deleted => ALL_MODES,
         };
-        let mut fired: BTreeSet<_> = self.matching(path, tables).collect();
+        let mut fired: BTreeSet<_> = self.matching_connections(path, tables).collect();
         for &id in &fired {
-            self.set(id, path, self.get(id, path) & !(tables & (DATA | CHILDREN)));
+            self.set_modes(id, path, self.modes_of(id, path) & !(tables & (DATA | CHILDREN)));
         }
-        if self.recursive > 0 && event != NodeEventKind::ChildrenChanged {
+        if self.recursive_count > 0 && event != NodeEventKind::ChildrenChanged {
             for ancestor in std::iter::successors(path::parent(path), |path| path::parent(path)) {
-                fired.extend(self.matching(ancestor, tables & ANY_RECURSIVE));
+                fired.extend(self.matching_connections(ancestor, tables & ANY_RECURSIVE));
             }
         }
         fired
     }
 
     /// How many paths the connection watches.
-    pub(super) fn count(&self, id: ConnectionId) -> usize {
+    pub(super) fn watched_path_count(&self, id: ConnectionId) -> usize {
         self.by_connection.get(&id).map_or(0, BTreeSet::len)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (&str, ConnectionId, WatchKind)> {
+    pub(super) fn all_watches(&self) -> impl Iterator<Item = (&str, ConnectionId, WatchKind)> {
         use WatchKind::*;
         self.entries().flat_map(|(path, id, modes)| {
             let kinds = [Data, Children, Persistent, Recursive].into_iter();
@@ -194,17 +195,17 @@ impl WatchTable {
         })
     }
 
-    /// The entries of Apache's table of data watches, which is all that `wchs`, `wchc` and `wchp`
-    /// show.
-    pub(super) fn data_table(&self) -> impl Iterator<Item = (&str, ConnectionId)> {
+    /// Returns the watches that Apache's server keeps in its data table. `wchs`, `wchc` and `wchp`
+    /// show only these watches.
+    pub(super) fn data_table_entries(&self) -> impl Iterator<Item = (&str, ConnectionId)> {
         let entries = self.entries().filter(|(_, _, modes)| modes & DATA_TABLE != 0);
         entries.map(|(path, id, _)| (path, id))
     }
 
-    /// The number of entries in both of Apache's tables.
+    /// Returns the number of entries in the data table plus the number in the child table.
     pub(super) fn len(&self) -> usize {
         let children = self.entries().filter(|(_, _, modes)| modes & CHILD_TABLE != 0);
-        self.data_table().count() + children.count()
+        self.data_table_entries().count() + children.count()
     }
 
     fn entries(&self) -> impl Iterator<Item = (&str, ConnectionId, ModeMask)> {
@@ -217,18 +218,23 @@ impl WatchTable {
         self.by_path.get(path).into_iter().flatten()
     }
 
-    fn matching(&self, path: &str, wanted: ModeMask) -> impl Iterator<Item = ConnectionId> {
+    fn matching_connections(
+        &self,
+        path: &str,
+        wanted: ModeMask,
+    ) -> impl Iterator<Item = ConnectionId> {
         self.watchers(path).filter(move |(_, modes)| *modes & wanted != 0).map(|(id, _)| *id)
     }
 
-    fn get(&self, id: ConnectionId, path: &str) -> ModeMask {
+    fn modes_of(&self, id: ConnectionId, path: &str) -> ModeMask {
         self.by_path.get(path).and_then(|watchers| watchers.get(&id)).copied().unwrap_or(0)
     }
 
-    /// The only place that changes the tables, so that they stay consistent.
-    fn set(&mut self, id: ConnectionId, path: &str, modes: ModeMask) {
-        self.recursive += usize::from(modes & ANY_RECURSIVE != 0);
-        self.recursive -= usize::from(self.get(id, path) & ANY_RECURSIVE != 0);
+    /// Sets a connection's watch modes on a path; 0 removes them. All changes go through this
+    /// function, so that `by_path` and `by_connection` stay consistent.
+    fn set_modes(&mut self, id: ConnectionId, path: &str, modes: ModeMask) {
+        self.recursive_count += usize::from(modes & ANY_RECURSIVE != 0);
+        self.recursive_count -= usize::from(self.modes_of(id, path) & ANY_RECURSIVE != 0);
         if modes != 0 {
             let known = self.by_path.get_key_value(path);
             let path = known.map_or_else(|| path.into(), |(path, _)| Arc::clone(path));

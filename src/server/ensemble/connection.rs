@@ -1,8 +1,8 @@
 //! Splits the bytes of a connection into frames, and keeps its replies in order.
 //!
-//! A connection has two FIFO queues. A request waits in `stalled` while its member cannot reach a
-//! leader with a quorum. Once the request is executed, its reply waits in `responses` until the
-//! member has applied the transaction.
+//! A connection has two FIFO queues. A request waits in `stalled_requests` while its member cannot
+//! reach a leader with a quorum. Once the request is executed, its reply waits in `responses` until
+//! the member has applied the transaction.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -24,7 +24,7 @@ const BACKPRESSURE_BYTES: usize = 4 << 20;
 /// The connection is closed if its queues exceed this size by more than one frame.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 /// The bytes added to the size of each queued request, so that empty requests count too.
-const REQUEST_OVERHEAD: usize = 64;
+const REQUEST_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct ClientConnection {
     pub(super) member: usize,
@@ -32,16 +32,16 @@ pub(super) struct ClientConnection {
     pub(super) identities: Identities,
     pub(super) session: Option<i64>,
     /// The session timeout that was granted on this connection.
-    pub(super) timeout: i64,
+    pub(super) session_timeout_ms: i64,
     /// When the last frame arrived.
     pub(super) last_frame_at: i64,
-    /// Whether the final reply is queued. Further input is ignored.
-    pub(super) closing: bool,
-    pub(super) counters: ConnectionStats,
-    /// The beginning of the next frame.
+    /// Whether the connection closes after its queued replies. If true, further input is ignored.
+    pub(super) is_closing: bool,
+    pub(super) stats: ConnectionStats,
+    /// The received bytes of a frame that is not complete yet.
     partial_frame: Vec<u8>,
     /// The requests that wait for a leader, each with its injected error code, if any.
-    stalled: VecDeque<(Vec<u8>, Option<Code>)>,
+    stalled_requests: VecDeque<(Vec<u8>, Option<Code>)>,
     /// The queued responses, each with the zxid that the member must apply first.
     responses: VecDeque<(i64, Response)>,
     waiting_bytes: usize,
@@ -51,8 +51,8 @@ pub(super) struct ClientConnection {
 #[derive(Default)]
 pub(super) struct ConnectionStats {
     pub(super) established_ms: i64,
-    pub(super) received: u64,
-    pub(super) sent: u64,
+    pub(super) packets_received: u64,
+    pub(super) packets_sent: u64,
     pub(super) last_opcode: Option<i32>,
     pub(super) last_xid: Option<i32>,
 }
@@ -62,7 +62,7 @@ pub(super) enum Response {
     Reply(ReplyFrame),
     Frame(Vec<u8>),
     /// A request to answer from the member's database.
-    Read(Vec<u8>),
+    PendingRead(Vec<u8>),
     Close,
 }
 
@@ -76,16 +76,16 @@ pub(super) enum DispatchOutcome {
 impl Response {
     fn queued_size(&self) -> usize {
         match self {
-            Self::Reply(reply) => REQUEST_OVERHEAD + reply.len(),
-            Self::Frame(bytes) | Self::Read(bytes) => REQUEST_OVERHEAD + bytes.len(),
-            Self::Close => REQUEST_OVERHEAD,
+            Self::Reply(reply) => REQUEST_OVERHEAD_BYTES + reply.len(),
+            Self::Frame(bytes) | Self::PendingRead(bytes) => REQUEST_OVERHEAD_BYTES + bytes.len(),
+            Self::Close => REQUEST_OVERHEAD_BYTES,
         }
     }
 }
 
 impl ClientConnection {
-    pub(super) fn waiting_requests(&self) -> usize {
-        self.stalled.len() + self.responses.len()
+    pub(super) fn waiting_request_count(&self) -> usize {
+        self.stalled_requests.len() + self.responses.len()
     }
 
     pub(super) fn has_queued_responses(&self) -> bool {
@@ -99,11 +99,12 @@ impl ClientConnection {
 }
 
 impl Ensemble {
-    /// Accepts a connection. If the member is stopped, full or unknown, it is closed at once.
+    /// Accepts a connection. If the member is stopped, full or unknown, the connection is closed at
+    /// once.
     pub(crate) fn accept(&mut self, member: usize, peer: SocketAddr, now: Instant) -> ConnectionId {
         self.tick(now);
-        self.last_connection.0 += 1;
-        let id = self.last_connection;
+        self.last_connection_id.0 += 1;
+        let id = self.last_connection_id;
         let limit = self.settings.max_connections;
         let refusal =
             match self.members.get_mut(&member).filter(|it| it.status != MemberStatus::Stopped) {
@@ -125,15 +126,12 @@ impl Ensemble {
             peer,
             identities: Identities::new(peer.ip()),
             session: None,
-            timeout: 0,
+            session_timeout_ms: 0,
             last_frame_at: self.now,
-            closing: false,
-            counters: ConnectionStats {
-                established_ms: self.unix_ms(),
-                ..ConnectionStats::default()
-            },
+            is_closing: false,
+            stats: ConnectionStats { established_ms: self.unix_ms(), ..ConnectionStats::default() },
             partial_frame: Vec::new(),
-            stalled: VecDeque::new(),
+            stalled_requests: VecDeque::new(),
             responses: VecDeque::new(),
             waiting_bytes: 0,
         };
@@ -147,8 +145,9 @@ impl Ensemble {
         self.handle_input(id, bytes, None, now);
     }
 
-    /// Answers a request with `code`, in order, without executing it. `frame` is one whole request
-    /// with its length prefix, and the earlier input must have ended at a frame boundary.
+    /// Answers a request with `code` instead of executing it. The reply keeps its place in the
+    /// order. `frame` is one whole request with its length prefix, and the earlier input must have
+    /// ended at a frame boundary.
     pub(crate) fn refuse(&mut self, id: ConnectionId, frame: &[u8], code: Code, now: Instant) {
         self.handle_input(id, frame, Some(code), now);
     }
@@ -156,12 +155,13 @@ impl Ensemble {
     /// Whether the driver should keep reading from this connection.
     pub(crate) fn wants_input(&self, id: ConnectionId) -> bool {
         let has_capacity = |it: &ClientConnection| {
-            it.waiting_requests() < BACKPRESSURE_REQUESTS && it.waiting_bytes < BACKPRESSURE_BYTES
+            it.waiting_request_count() < BACKPRESSURE_REQUESTS
+                && it.waiting_bytes < BACKPRESSURE_BYTES
         };
         self.connections.get(&id).is_none_or(has_capacity)
     }
 
-    /// The client or the driver has closed the connection. The session stays open.
+    /// Removes a connection that the client or the driver has closed. The session stays open.
     pub(crate) fn disconnected(&mut self, id: ConnectionId, now: Instant) {
         self.remove_connection(id);
         self.tick(now);
@@ -191,21 +191,21 @@ impl Ensemble {
         }
     }
 
-    /// Handles all whole frames, and returns the start of the incomplete frame that follows.
+    /// Handles all whole frames, and returns the remaining bytes, which are an incomplete frame.
     fn handle_frames<'a>(
         &mut self,
         id: ConnectionId,
         mut bytes: &'a [u8],
         refusal: Option<Code>,
     ) -> &'a [u8] {
-        while let Some(connection) = self.connections.get(&id).filter(|it| !it.closing) {
+        while let Some(connection) = self.connections.get(&id).filter(|it| !it.is_closing) {
             let Some((prefix, rest)) = bytes.split_first_chunk() else { return bytes };
-            let is_first = connection.session.is_none() && connection.stalled.is_empty();
-            if is_first && self.four_letter_word(id, prefix) {
+            let is_first = connection.session.is_none() && connection.stalled_requests.is_empty();
+            if is_first && self.try_answer_four_letter_word(id, prefix) {
                 break;
             }
             let len = i32::from_be_bytes(*prefix);
-            let limit = self.settings.max_frame;
+            let limit = self.settings.max_frame_bytes;
             let Some(len) = usize::try_from(len).ok().filter(|len| *len <= limit) else {
                 self.reject(id, format!("a frame of {len} bytes; the limit is {limit}"));
                 break;
@@ -220,45 +220,45 @@ impl Ensemble {
     fn handle_frame(&mut self, id: ConnectionId, body: &[u8], refusal: Option<Code>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.last_frame_at = self.now;
-        connection.counters.received += 1;
+        connection.stats.packets_received += 1;
         if let Some(member) = self.members.get_mut(&connection.member) {
-            member.received += 1;
+            member.packets_received += 1;
         }
-        let is_next = connection.stalled.is_empty();
-        self.renew(id);
+        let is_next = connection.stalled_requests.is_empty();
+        self.renew_session(id);
         let is_done = is_next && self.dispatch(id, body, refusal) == DispatchOutcome::Done;
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if !is_done {
-            connection.waiting_bytes += REQUEST_OVERHEAD + body.len();
-            connection.stalled.push_back((body.to_vec(), refusal));
+            connection.waiting_bytes += REQUEST_OVERHEAD_BYTES + body.len();
+            connection.stalled_requests.push_back((body.to_vec(), refusal));
         }
-        if connection.waiting_bytes > MAX_WAITING_BYTES + self.settings.max_frame {
+        if connection.waiting_bytes > MAX_WAITING_BYTES + self.settings.max_frame_bytes {
             self.reject(id, "too many requests wait".to_owned());
         }
     }
 
     /// Retries the stalled requests of all connections.
-    pub(super) fn resume_connections(&mut self) {
-        let stalled = self.connections.iter().filter(|(_, it)| !it.stalled.is_empty());
+    pub(super) fn retry_all_stalled_requests(&mut self) {
+        let stalled = self.connections.iter().filter(|(_, it)| !it.stalled_requests.is_empty());
         for id in stalled.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.resume(id);
+            self.retry_stalled_requests(id);
         }
     }
 
     /// Retries the stalled requests of a connection, until a request stalls again.
-    fn resume(&mut self, id: ConnectionId) {
+    fn retry_stalled_requests(&mut self, id: ConnectionId) {
         while let Some(connection) = self.connections.get_mut(&id) {
-            if connection.closing {
+            if connection.is_closing {
                 return;
             }
-            let Some((body, refusal)) = connection.stalled.pop_front() else { return };
+            let Some((body, refusal)) = connection.stalled_requests.pop_front() else { return };
             let progress = self.dispatch(id, &body, refusal);
             let Some(connection) = self.connections.get_mut(&id) else { return };
             if progress == DispatchOutcome::NeedsLeader {
-                connection.stalled.push_front((body, refusal));
+                connection.stalled_requests.push_front((body, refusal));
                 return;
             }
-            connection.waiting_bytes -= REQUEST_OVERHEAD + body.len();
+            connection.waiting_bytes -= REQUEST_OVERHEAD_BYTES + body.len();
         }
     }
 
@@ -267,15 +267,15 @@ impl Ensemble {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let number = connection.member;
         let Some(member) = self.members.get_mut(&number) else { return };
-        connection.closing |= matches!(response, Response::Close);
+        connection.is_closing |= matches!(response, Response::Close);
         if connection.responses.is_empty() && after <= member.zxid {
             let zxid = member.zxid;
             return self.respond(id, response, zxid);
         }
         connection.waiting_bytes += response.queued_size();
         connection.responses.push_back((after, response));
-        member.waiting.insert(id);
-        self.apply_needed(number);
+        member.waiting_connections.insert(id);
+        self.apply_backlog_as_allowed(number);
     }
 
     /// Sends the queued responses whose transactions the member has applied.
@@ -287,7 +287,7 @@ impl Ensemble {
                 return;
             }
             let Some((_, response)) = connection.responses.pop_front() else {
-                member.waiting.remove(&id);
+                member.waiting_connections.remove(&id);
                 return;
             };
             connection.waiting_bytes -= response.queued_size();
@@ -299,16 +299,16 @@ impl Ensemble {
         match response {
             Response::Reply(reply) => self.send(id, reply.finish(zxid)),
             Response::Frame(frame) => self.send(id, frame),
-            Response::Read(body) => self.answer_queued_read(id, &body),
+            Response::PendingRead(body) => self.answer_queued_read(id, &body),
             Response::Close => self.close(id),
         }
     }
 
     pub(super) fn send(&mut self, id: ConnectionId, frame: Vec<u8>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        connection.counters.sent += 1;
+        connection.stats.packets_sent += 1;
         if let Some(member) = self.members.get_mut(&connection.member) {
-            member.sent += 1;
+            member.packets_sent += 1;
         }
         self.effects.push_back(Effect::Send(id, frame));
     }
@@ -331,7 +331,7 @@ impl Ensemble {
         if let Some(member) = self.members.get_mut(&connection.member) {
             member.watches.remove_connection(id);
             member.connections.remove(&id);
-            member.waiting.remove(&id);
+            member.waiting_connections.remove(&id);
             if let Some(session) = connection.session {
                 member.sessions.remove(&session);
             }

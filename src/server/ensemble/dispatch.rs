@@ -24,8 +24,10 @@ impl Ensemble {
         let Some(connection) = self.connections.get(&id) else { return DispatchOutcome::Done };
         let number = connection.member;
         let must_wait = connection.has_queued_responses();
-        let Some(session) = connection.session else { return self.handshake(id, number, body) };
-        let (xid, opcode, request) = match self.decode(body) {
+        let Some(session) = connection.session else {
+            return self.handle_handshake(id, number, body);
+        };
+        let (xid, opcode, request) = match self.decode_request(body) {
             Ok(decoded) => decoded,
             Err(error) => {
                 self.reject(id, format!("bad request: {error}"));
@@ -42,20 +44,20 @@ impl Ensemble {
             return DispatchOutcome::Done;
         }
         match request {
-            ClientRequest::Unimplemented => self.unimplemented(id, origin),
+            ClientRequest::Unimplemented => self.refuse_unimplemented(id, origin),
             ClientRequest::Auth { scheme, credentials } => {
                 self.authenticate(id, xid, &scheme, credentials)
             }
             // A follower does not know that a session has moved, but the leader does.
             ClientRequest::Read(_)
-                if self.leader == Some(number) && self.has_moved(session, number) =>
+                if self.leader == Some(number) && self.has_session_moved(session, number) =>
             {
                 self.enqueue(id, 0, Response::Close);
             }
             ClientRequest::Read(_) if must_wait => {
-                self.enqueue(id, 0, Response::Read(body.to_vec()))
+                self.enqueue(id, 0, Response::PendingRead(body.to_vec()))
             }
-            ClientRequest::Read(read) => self.answer(id, xid, &read),
+            ClientRequest::Read(read) => self.answer_read(id, xid, &read),
             ClientRequest::Write(_) | ClientRequest::Sync(_) if read_only => {
                 self.enqueue(id, 0, empty(Code::NotReadOnly));
             }
@@ -64,14 +66,14 @@ impl Ensemble {
                 self.enqueue(id, 0, empty(Code::Ok));
                 self.enqueue(id, 0, Response::Close);
             }
-            ClientRequest::Sync(path) => return self.sync(id, number, xid, &path),
+            ClientRequest::Sync(path) => return self.handle_sync(id, number, xid, &path),
             ClientRequest::Write(_) | ClientRequest::CloseSession if !can_commit() => {
                 return DispatchOutcome::NeedsLeader;
             }
-            ClientRequest::Write(write) => self.write(id, origin, &write),
+            ClientRequest::Write(write) => self.handle_write(id, origin, &write),
             ClientRequest::CloseSession => {
                 if let Some(connection) = self.connections.get_mut(&id) {
-                    connection.closing = true;
+                    connection.is_closing = true;
                 }
                 self.end_session(session, xid);
                 self.enqueue(id, self.database.zxid, empty(Code::Ok));
@@ -81,7 +83,10 @@ impl Ensemble {
         DispatchOutcome::Done
     }
 
-    fn decode<'a>(&self, body: &'a [u8]) -> Result<(i32, i32, ClientRequest<'a>), DecodeError> {
+    fn decode_request<'a>(
+        &self,
+        body: &'a [u8],
+    ) -> Result<(i32, i32, ClientRequest<'a>), DecodeError> {
         let mut r = Reader::new(body);
         let xid = r.i32()?;
         let opcode = r.i32()?;
@@ -89,19 +94,19 @@ impl Ensemble {
     }
 
     fn record_request(&mut self, id: ConnectionId, xid: i32, opcode: i32) {
-        if let Some(counters) = self.connections.get_mut(&id).map(|it| &mut it.counters) {
-            counters.last_opcode = Some(opcode);
+        if let Some(stats) = self.connections.get_mut(&id).map(|it| &mut it.stats) {
+            stats.last_opcode = Some(opcode);
             if xid >= 0 {
-                counters.last_xid = Some(xid);
+                stats.last_xid = Some(xid);
             }
         }
     }
 
-    fn has_moved(&self, session: i64, number: usize) -> bool {
-        self.owners.get(&session).is_some_and(|owner| *owner != number)
+    fn has_session_moved(&self, session: i64, number: usize) -> bool {
+        self.session_owners.get(&session).is_some_and(|owner| *owner != number)
     }
 
-    fn unimplemented(
+    fn refuse_unimplemented(
         &mut self,
         id: ConnectionId,
         RequestOrigin { xid, opcode, .. }: RequestOrigin,
@@ -109,7 +114,9 @@ impl Ensemble {
         let release = self.settings.release;
         self.effects.push_back(Effect::Unimplemented(match OpCode::from_raw(opcode) {
             Some(OpCode::Sasl) => "SASL is not implemented".to_owned(),
-            Some(op) => format!("the operation {op:?} is not implemented in {}", release.number()),
+            Some(op) => {
+                format!("the operation {op:?} is not implemented in {}", release.version_string())
+            }
             None => format!("the operation {opcode} is not implemented"),
         }));
         self.enqueue(
@@ -124,37 +131,37 @@ impl Ensemble {
     /// queued replies.
     fn authenticate(&mut self, id: ConnectionId, xid: i32, scheme: &str, secret: Option<&[u8]>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let outcome = connection.identities.add(scheme, secret, &self.settings);
+        let outcome = connection.identities.add_credentials(scheme, secret, &self.settings);
         self.send(id, ReplyFrame::new(xid, |_| outcome).finish(0));
         if outcome.is_err() {
             self.reject(id, "authentication failed; the schemes are digest and ip".to_owned());
         }
     }
 
-    /// Answers a read that had to wait.
+    /// Answers a read that was queued behind earlier responses.
     pub(super) fn answer_queued_read(&mut self, id: ConnectionId, body: &[u8]) {
-        if let Ok((xid, _, ClientRequest::Read(read))) = self.decode(body) {
-            self.answer(id, xid, &read);
+        if let Ok((xid, _, ClientRequest::Read(read))) = self.decode_request(body) {
+            self.answer_read(id, xid, &read);
         }
     }
 
-    fn answer(&mut self, id: ConnectionId, xid: i32, read: &ReadRequest<'_>) {
+    fn answer_read(&mut self, id: ConnectionId, xid: i32, read: &ReadRequest<'_>) {
         let Some(connection) = self.connections.get(&id) else { return };
         let Some(member) = self.members.get_mut(&connection.member) else { return };
         let mut context = ReadContext {
             settings: &self.settings,
-            database: member.copy.as_ref().unwrap_or(&self.database),
+            database: member.own_database.as_ref().unwrap_or(&self.database),
             watches: &mut member.watches,
             connection: id,
             session: connection.session.unwrap_or(0),
             identities: &connection.identities,
-            events: Vec::new(),
+            missed_event_frames: Vec::new(),
         };
         let xid = if matches!(read, ReadRequest::Ping) { XID_PING } else { xid };
         let reply = ReplyFrame::new(xid, |out| context.answer(read, out)).finish(member.zxid);
-        let events = context.events;
+        let events = context.missed_event_frames;
         let limit = self.settings.max_watches;
-        if member.watches.count(id) > limit {
+        if member.watches.watched_path_count(id) > limit {
             return self.reject(id, format!("more than {limit} paths are watched"));
         }
         for frame in events.into_iter().chain([reply]) {
@@ -162,8 +169,14 @@ impl Ensemble {
         }
     }
 
-    /// A sync needs no quorum, so a deposed leader still answers it.
-    fn sync(&mut self, id: ConnectionId, number: usize, xid: i32, path: &str) -> DispatchOutcome {
+    /// Handles a sync. It needs no quorum, so an isolated former leader still answers it.
+    fn handle_sync(
+        &mut self,
+        id: ConnectionId,
+        number: usize,
+        xid: i32,
+        path: &str,
+    ) -> DispatchOutcome {
         let after = match self.status(number) {
             MemberStatus::Outdated { was_leader: true } => 0,
             _ if self.reaches_leader(number) => self.database.zxid,
@@ -177,10 +190,15 @@ impl Ensemble {
         DispatchOutcome::Done
     }
 
-    fn write(&mut self, id: ConnectionId, origin: RequestOrigin, request: &WriteRequest<'_>) {
+    fn handle_write(
+        &mut self,
+        id: ConnectionId,
+        origin: RequestOrigin,
+        request: &WriteRequest<'_>,
+    ) {
         let Some(connection) = self.connections.get(&id) else { return };
         let RequestOrigin { session, xid, opcode } = origin;
-        if self.has_moved(session, connection.member) {
+        if self.has_session_moved(session, connection.member) {
             self.commit(origin, Err(Code::SessionMoved));
             return self.enqueue(id, self.database.zxid, Response::Close);
         }
@@ -196,7 +214,12 @@ impl Ensemble {
                 }
                 let (transaction, stats) = self.commit(origin, Ok(changes));
                 ReplyFrame::new(xid, |out| {
-                    write::success(request, &transaction.changes, &stats, &mut Writer::new(out));
+                    write::encode_success(
+                        request,
+                        &transaction.changes,
+                        &stats,
+                        &mut Writer::new(out),
+                    );
                     Ok(())
                 })
             }
@@ -205,7 +228,9 @@ impl Ensemble {
                     self.effects.push_back(Effect::Unimplemented(NO_RECONFIG_MESSAGE.to_owned()));
                 }
                 self.commit(origin, Err(refusal.code));
-                ReplyFrame::new(xid, |out| write::failure(request, refusal, &mut Writer::new(out)))
+                ReplyFrame::new(xid, |out| {
+                    write::encode_failure(request, refusal, &mut Writer::new(out))
+                })
             }
         };
         self.enqueue(id, self.database.zxid, Response::Reply(reply));

@@ -9,7 +9,7 @@ use super::inspect::Role;
 use super::quorum::EnsembleMember;
 use super::{Effect, Ensemble};
 use crate::proto::opcode::OpCode;
-use crate::server::auth::java_address;
+use crate::server::auth::format_address_like_java;
 use crate::server::settings::Release;
 use crate::server::watches::ConnectionId;
 
@@ -21,13 +21,17 @@ const FOUR_LETTER_WORDS: [&str; 18] = [
 impl Ensemble {
     /// If a connection starts with a four-letter word, answers it, closes the connection and
     /// returns true.
-    pub(super) fn four_letter_word(&mut self, id: ConnectionId, bytes: &[u8; 4]) -> bool {
+    pub(super) fn try_answer_four_letter_word(
+        &mut self,
+        id: ConnectionId,
+        bytes: &[u8; 4],
+    ) -> bool {
         let Some(word) = FOUR_LETTER_WORDS.into_iter().find(|word| word.as_bytes() == bytes) else {
             return false;
         };
         let Some(connection) = self.connections.get_mut(&id) else { return false };
         let number = connection.member;
-        connection.counters.received += 1;
+        connection.stats.packets_received += 1;
         self.update_statistics(number, word);
         let answer = self.members.get(&number).and_then(|member| {
             MemberReport { ensemble: self, number, member, role: self.role(number) }.answer(word)
@@ -43,18 +47,18 @@ impl Ensemble {
         true
     }
 
-    /// Counts the word as a received packet. `srst` and `crst` reset the statistics.
+    /// Counts the word as a received packet. If the word is `srst` or `crst`, resets the
+    /// statistics.
     fn update_statistics(&mut self, number: usize, word: &str) {
         let Some(member) = self.members.get_mut(&number) else { return };
-        member.received += 1;
+        member.packets_received += 1;
         if word == "srst" {
-            member.received = 0;
-            member.sent = 0;
+            member.packets_received = 0;
+            member.packets_sent = 0;
         } else if word == "crst" {
             for connection in self.connections.values_mut().filter(|it| it.member == number) {
-                let established_ms = connection.counters.established_ms;
-                connection.counters =
-                    ConnectionStats { established_ms, ..ConnectionStats::default() };
+                let established_ms = connection.stats.established_ms;
+                connection.stats = ConnectionStats { established_ms, ..ConnectionStats::default() };
             }
         }
     }
@@ -71,22 +75,26 @@ impl MemberReport<'_> {
     fn answer(&self, word: &str) -> Option<String> {
         Some(match (word, self.role) {
             ("ruok", _) => "imok".to_owned(),
-            ("envi", _) => self.environment(),
+            ("envi", _) => self.environment_report(),
             ("isro", Role::Looking) => "null".to_owned(),
             ("isro", Role::ReadOnly) => "ro".to_owned(),
             ("isro", _) => "rw".to_owned(),
             (_, Role::Looking) => {
                 "This ZooKeeper instance is not currently serving requests\n".to_owned()
             }
-            ("srvr", _) => self.status(""),
-            ("stat", _) => self.status(&format!("Clients:\n{}", self.clients(false))),
-            ("cons", _) => self.clients(true),
-            ("mntr", _) => self.metrics(),
-            ("conf", _) => self.configuration(),
-            ("dump", _) => self.dump(),
+            ("srvr", _) => self.status_report(""),
+            ("stat", _) => self.status_report(&format!("Clients:\n{}", self.client_list(false))),
+            ("cons", _) => self.client_list(true),
+            ("mntr", _) => self.metrics_report(),
+            ("conf", _) => self.configuration_report(),
+            ("dump", _) => self.session_dump(),
             ("wchs", _) => self.watch_summary(),
-            ("wchc", _) => grouped(self.watches().map(|(path, session)| (session, path))) + "\n",
-            ("wchp", _) => grouped(self.watches()) + "\n",
+            ("wchc", _) => {
+                format_groups(
+                    self.watch_paths_and_sessions().map(|(path, session)| (session, path)),
+                ) + "\n"
+            }
+            ("wchp", _) => format_groups(self.watch_paths_and_sessions()) + "\n",
             ("srst", _) => "Server stats reset.\n".to_owned(),
             ("crst", _) => "Connection stats reset.\n".to_owned(),
             _ => return None,
@@ -94,12 +102,12 @@ impl MemberReport<'_> {
     }
 
     /// Returns the version line. Go's client requires this date format.
-    fn version(&self) -> String {
-        let number = self.ensemble.settings.release.number();
+    fn version_line(&self) -> String {
+        let number = self.ensemble.settings.release.version_string();
         format!("{number}-zookeeper-blocking-testing, built on 01/01/1970 00:00 UTC")
     }
 
-    fn mode(&self) -> &'static str {
+    fn mode_name(&self) -> &'static str {
         match self.role {
             Role::Leader => "leader",
             Role::Follower => "follower",
@@ -114,19 +122,19 @@ impl MemberReport<'_> {
 
     /// Apache's server counts the root twice, as `/` and as the empty path.
     fn node_count(&self) -> usize {
-        self.ensemble.view(self.member).len() + 1
+        self.ensemble.database_of(self.member).node_count() + 1
     }
 
     fn connections(&self) -> impl Iterator<Item = &ClientConnection> {
         self.member.connections.iter().filter_map(|id| self.ensemble.connections.get(id))
     }
 
-    fn outstanding(&self) -> usize {
-        self.connections().map(ClientConnection::waiting_requests).sum()
+    fn outstanding_request_count(&self) -> usize {
+        self.connections().map(ClientConnection::waiting_request_count).sum()
     }
 
-    fn environment(&self) -> String {
-        let version = self.version();
+    fn environment_report(&self) -> String {
+        let version = self.version_line();
         let os = std::env::consts::OS;
         let arch = std::env::consts::ARCH;
         format!(
@@ -135,8 +143,8 @@ impl MemberReport<'_> {
         )
     }
 
-    fn status(&self, clients: &str) -> String {
-        let EnsembleMember { received, sent, zxid, .. } = self.member;
+    fn status_report(&self, clients: &str) -> String {
+        let EnsembleMember { packets_received, packets_sent, zxid, .. } = self.member;
         let (notice, proposals) = match self.role {
             Role::ReadOnly => ("READ-ONLY mode; serving only read-only clients\n", ""),
             Role::Leader => ("", "Proposal sizes last/min/max: -1/-1/-1\n"),
@@ -144,68 +152,68 @@ impl MemberReport<'_> {
         };
         format!(
             "Zookeeper version: {}\n{notice}{clients}Latency min/avg/max: 0/{}/0\n\
-             Received: {received}\nSent: {sent}\nConnections: {}\nOutstanding: {}\n\
+             Received: {packets_received}\nSent: {packets_sent}\nConnections: {}\nOutstanding: {}\n\
              Zxid: {zxid:#x}\nMode: {}\nNode count: {}\n{proposals}",
-            self.version(),
+            self.version_line(),
             self.average_latency(),
             self.member.connections.len(),
-            self.outstanding(),
-            self.mode(),
+            self.outstanding_request_count(),
+            self.mode_name(),
             self.node_count(),
         )
     }
 
-    fn clients(&self, with_sessions: bool) -> String {
+    fn client_list(&self, with_sessions: bool) -> String {
         let line = |connection: &ClientConnection| {
-            let ConnectionStats { received, sent, .. } = connection.counters;
-            let host = java_address(connection.peer.ip());
+            let ConnectionStats { packets_received, packets_sent, .. } = connection.stats;
+            let host = format_address_like_java(connection.peer.ip());
             let port = connection.peer.port();
             let host = if host.contains(':') { format!("[{host}]") } else { host };
             let interest = u8::from(connection.session.is_some());
-            let queued = connection.waiting_requests();
+            let queued = connection.waiting_request_count();
             let details = match connection.session {
                 Some(id) if with_sessions => self.session_fields(connection, id),
                 _ => String::new(),
             };
             format!(
-                " /{host}:{port}[{interest}](queued={queued},recved={received},sent={sent}{details})\n"
+                " /{host}:{port}[{interest}](queued={queued},recved={packets_received},sent={packets_sent}{details})\n"
             )
         };
         self.connections().map(line).collect::<String>() + "\n"
     }
 
     fn session_fields(&self, connection: &ClientConnection, session: i64) -> String {
-        let ConnectionStats { established_ms, last_opcode, last_xid, .. } = connection.counters;
+        let ConnectionStats { established_ms, last_opcode, last_xid, .. } = connection.stats;
         format!(
             ",sid={session:#x},lop={},est={established_ms},to={},lcxid={:#x},lzxid={:#x},lresp={},\
              llat=0,minlat=0,avglat=0,maxlat=0",
-            last_opcode.map_or("SESS", abbreviation),
-            connection.timeout,
+            last_opcode.map_or("SESS", opcode_abbreviation),
+            connection.session_timeout_ms,
             last_xid.unwrap_or(0),
             self.member.zxid,
             self.ensemble.start_unix_ms.saturating_add(connection.last_frame_at),
         )
     }
 
-    fn metrics(&self) -> String {
+    fn metrics_report(&self) -> String {
         let ensemble = self.ensemble;
         let member = self.member;
-        let database = ensemble.view(member);
+        let database = ensemble.database_of(member);
         let ephemerals: usize = database.sessions.values().map(|it| it.ephemerals.len()).sum();
         let mut metrics = vec![
-            ("version", self.version()),
-            ("server_state", self.mode().to_owned()),
+            ("version", self.version_line()),
+            ("server_state", self.mode_name().to_owned()),
             ("avg_latency", self.average_latency().to_owned()),
             ("max_latency", "0".to_owned()),
             ("min_latency", "0".to_owned()),
-            ("packets_received", member.received.to_string()),
-            ("packets_sent", member.sent.to_string()),
+            ("packets_received", member.packets_received.to_string()),
+            ("packets_sent", member.packets_sent.to_string()),
             ("num_alive_connections", member.connections.len().to_string()),
-            ("outstanding_requests", self.outstanding().to_string()),
+            ("outstanding_requests", self.outstanding_request_count().to_string()),
             ("znode_count", self.node_count().to_string()),
             ("watch_count", member.watches.len().to_string()),
             ("ephemerals_count", ephemerals.to_string()),
-            ("approximate_data_size", database.size().to_string()),
+            ("approximate_data_size", database.total_bytes().to_string()),
             ("global_sessions", database.sessions.len().to_string()),
             ("uptime", ensemble.now.to_string()),
         ];
@@ -220,11 +228,11 @@ impl MemberReport<'_> {
         metrics.iter().map(|(name, value)| format!("zk_{name}\t{value}\n")).collect()
     }
 
-    fn configuration(&self) -> String {
+    fn configuration_report(&self) -> String {
         let settings = &self.ensemble.settings;
         let port = settings.addresses.get(self.number - 1).map_or(0, SocketAddr::port);
         let tick = settings.tick_ms();
-        let (min, max) = settings.session_timeouts();
+        let (min, max) = settings.session_timeout_range_ms();
         let id = if settings.members == 1 { 0 } else { self.number };
         let mut text = format!(
             "clientPort={port}\nsecureClientPort=-1\ndataDir=\ndataDirSize=0\ndataLogDir=\n\
@@ -234,7 +242,7 @@ impl MemberReport<'_> {
         );
         if settings.members > 1 {
             let limit = settings.sync_limit;
-            let membership = settings.membership();
+            let membership = settings.membership_text();
             text += &format!(
                 "initLimit={limit}\nsyncLimit={limit}\nelectionAlg=3\nelectionPort=3888\n\
                  quorumPort=2888\npeerType=0\nmembership: \n{membership}"
@@ -243,8 +251,8 @@ impl MemberReport<'_> {
         text
     }
 
-    fn dump(&self) -> String {
-        let sessions = &self.ensemble.view(self.member).sessions;
+    fn session_dump(&self) -> String {
+        let sessions = &self.ensemble.database_of(self.member).sessions;
         let ids: String = sessions.keys().map(|id| format!("\t{id:#x}\n")).collect();
         let owners = sessions.values().filter(|session| !session.ephemerals.is_empty()).count();
         let nodes = sessions.iter().flat_map(|(id, session)| {
@@ -254,18 +262,21 @@ impl MemberReport<'_> {
             "SessionTracker dump:\nGlobal Sessions({}):\n{ids}ephemeral nodes dump:\n\
              Sessions with Ephemerals ({owners}):\n{}Connections dump:\n",
             sessions.len(),
-            grouped(nodes),
+            format_groups(nodes),
         )
     }
 
     /// The path and the session of each watch.
-    fn watches(&self) -> impl Iterator<Item = (String, String)> {
+    fn watch_paths_and_sessions(&self) -> impl Iterator<Item = (String, String)> {
         let session = |id| format!("{:#x}", self.ensemble.session_of(id).unwrap_or(0));
-        self.member.watches.data_table().map(move |(path, id)| (path.to_owned(), session(id)))
+        self.member
+            .watches
+            .data_table_entries()
+            .map(move |(path, id)| (path.to_owned(), session(id)))
     }
 
     fn watch_summary(&self) -> String {
-        let table = || self.member.watches.data_table();
+        let table = || self.member.watches.data_table_entries();
         let (paths, connections): (BTreeSet<_>, BTreeSet<_>) = table().unzip();
         let connections = connections.len();
         let paths = paths.len();
@@ -274,8 +285,9 @@ impl MemberReport<'_> {
     }
 }
 
-/// Formats each heading on a line, with its items indented below it.
-fn grouped(items: impl Iterator<Item = (String, String)>) -> String {
+/// Groups `(heading, item)` pairs by heading. Formats each heading with its items indented below
+/// it.
+fn format_groups(items: impl Iterator<Item = (String, String)>) -> String {
     let mut groups = BTreeMap::<String, String>::new();
     for (heading, item) in items {
         *groups.entry(heading).or_default() += &format!("\t{item}\n");
@@ -283,7 +295,7 @@ fn grouped(items: impl Iterator<Item = (String, String)>) -> String {
     groups.iter().map(|(heading, items)| format!("{heading}\n{items}")).collect()
 }
 
-fn abbreviation(opcode: i32) -> &'static str {
+fn opcode_abbreviation(opcode: i32) -> &'static str {
     use OpCode::*;
     match OpCode::from_raw(opcode) {
         Some(Create | Create2 | CreateContainer | CreateTtl) => "CREA",

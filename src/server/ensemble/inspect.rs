@@ -13,7 +13,8 @@ use crate::server::settings::{Result, ServerError};
 use crate::server::transaction::{NodeKind, Transaction};
 use crate::server::watches::{ConnectionId, WatchKind};
 
-/// The role that a member believes it has. An isolated member keeps its role until it notices.
+/// The role that a member believes it has. An isolated member keeps its role until it notices the
+/// isolation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Role {
@@ -41,7 +42,7 @@ pub struct MemberInfo {
     pub zxid: i64,
     /// The number of client connections.
     pub connections: usize,
-    /// Whether it was told to lag.
+    /// Whether the test has told the member to lag.
     pub lagging: bool,
     /// Whether it is cut off from the other members.
     pub isolated: bool,
@@ -90,7 +91,7 @@ pub struct WatchInfo {
 }
 
 impl NodeInfo {
-    fn of(node: &DataNode) -> Self {
+    fn from_node(node: &DataNode) -> Self {
         let data = node.data.as_deref().map(<[u8]>::to_vec);
         Self { data, stat: node.stat(), acl: node.acl.to_vec(), kind: node.kind }
     }
@@ -118,7 +119,7 @@ impl Ensemble {
     }
 
     pub(crate) fn node(&self, path: &str) -> Option<NodeInfo> {
-        self.database.node(path).map(NodeInfo::of)
+        self.database.node(path).map(NodeInfo::from_node)
     }
 
     /// Returns the sorted names of a node's children.
@@ -127,7 +128,10 @@ impl Ensemble {
     }
 
     pub(crate) fn tree(&self) -> BTreeMap<String, NodeInfo> {
-        self.database.walk("/").map(|(path, node)| (path.to_owned(), NodeInfo::of(node))).collect()
+        self.database
+            .walk_subtree("/")
+            .map(|(path, node)| (path.to_owned(), NodeInfo::from_node(node)))
+            .collect()
     }
 
     /// Returns the global sessions. The local sessions of read-only members are not included.
@@ -152,7 +156,7 @@ impl Ensemble {
 
     pub(crate) fn watches(&self) -> Vec<WatchInfo> {
         let all = self.members.iter().flat_map(|(number, member)| {
-            member.watches.all().filter_map(|(path, id, kind)| {
+            member.watches.all_watches().filter_map(|(path, id, kind)| {
                 let session = self.session_of(id)?;
                 Some(WatchInfo { session, member: *number, path: path.to_owned(), kind })
             })
@@ -160,7 +164,7 @@ impl Ensemble {
         all.collect()
     }
 
-    /// Returns all transactions, if `Settings::history` is set. After a restore, zxids may
+    /// Returns all transactions, if `Settings::keep_history` is set. After a restore, zxids may
     /// decrease.
     pub(crate) fn history(&self) -> &[Transaction] {
         &self.history
@@ -179,7 +183,7 @@ impl Ensemble {
     }
 
     /// The database that a member answers from.
-    pub(super) fn view<'a>(&'a self, member: &'a EnsembleMember) -> &'a Database {
-        member.copy.as_ref().unwrap_or(&self.database)
+    pub(super) fn database_of<'a>(&'a self, member: &'a EnsembleMember) -> &'a Database {
+        member.own_database.as_ref().unwrap_or(&self.database)
     }
 }

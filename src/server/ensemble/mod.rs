@@ -15,7 +15,7 @@ use std::time::Instant;
 use self::connection::ClientConnection;
 use self::quorum::EnsembleMember;
 use super::database::Database;
-use super::settings::{Release, Result, ServerError, Settings, duration, millis};
+use super::settings::{Release, Result, ServerError, Settings, duration_from_millis, millis};
 use super::storage;
 use super::timers::Timers;
 use super::transaction::{Change, Transaction};
@@ -31,8 +31,8 @@ pub(crate) enum Effect {
     Send(ConnectionId, Vec<u8>),
     /// Close the connection once its output is sent. The ensemble has already removed it.
     Close(ConnectionId),
-    /// Store this transaction for [`Ensemble::restore`]. It precedes every frame that depends on
-    /// it.
+    /// Store this transaction for [`Ensemble::restore`]. This effect comes before the `Send` of any
+    /// frame that depends on the transaction.
     Committed(Vec<u8>),
     /// A client asked for a feature of Apache's server that this server lacks.
     Unimplemented(String),
@@ -53,7 +53,8 @@ impl fmt::Debug for Effect {
     }
 }
 
-/// Members are numbered from 1. Every method with a parameter `now` first fires the expired timers.
+/// The state of all members, which are numbered from 1. Every method with a parameter `now` first
+/// fires the expired timers.
 pub(crate) struct Ensemble {
     settings: Settings,
     start: Instant,
@@ -61,16 +62,16 @@ pub(crate) struct Ensemble {
     /// Milliseconds since `start`. The timers use the same scale.
     now: i64,
     timers: Timers<Timer>,
-    /// Everything that is committed.
+    /// The committed nodes and sessions.
     database: Database,
     history: Vec<Transaction>,
     members: BTreeMap<usize, EnsembleMember>,
     leader: Option<usize>,
-    /// The member at which each session has connected last, as the leader knows it.
-    owners: BTreeMap<i64, usize>,
-    last_session: i64,
+    /// The leader's record of the member that each session last connected to.
+    session_owners: BTreeMap<i64, usize>,
+    last_session_counter: i64,
     connections: BTreeMap<ConnectionId, ClientConnection>,
-    last_connection: ConnectionId,
+    last_connection_id: ConnectionId,
     effects: VecDeque<Effect>,
 }
 
@@ -101,7 +102,7 @@ impl fmt::Debug for Ensemble {
 }
 
 impl Ensemble {
-    /// `unix_ms` is the wall clock at `now`. The last member leads.
+    /// Creates an ensemble whose last member leads. `unix_ms` is the wall-clock time at `now`.
     pub(crate) fn new(settings: Settings, now: Instant, unix_ms: i64) -> Result<Self> {
         settings.validate()?;
         let mut ensemble = Self {
@@ -115,14 +116,14 @@ impl Ensemble {
                 .map(|number| (number, EnsembleMember::default()))
                 .collect(),
             leader: None,
-            owners: BTreeMap::new(),
-            last_session: 0,
+            session_owners: BTreeMap::new(),
+            last_session_counter: 0,
             connections: BTreeMap::new(),
-            last_connection: ConnectionId(0),
+            last_connection_id: ConnectionId(0),
             effects: VecDeque::new(),
             settings,
         };
-        ensemble.settle();
+        ensemble.reconcile_members();
         // Every ensemble begins with the first epoch, so a journal need not record it.
         ensemble.effects.clear();
         Ok(ensemble)
@@ -136,21 +137,21 @@ impl Ensemble {
         self.effects.pop_front()
     }
 
-    /// Returns when the next timer expires, so that [`Self::tick`] must be called.
+    /// Returns when the next timer expires. The driver must call [`Self::tick`] at that time.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.start.checked_add(duration(self.timers.earliest()?))
+        self.start.checked_add(duration_from_millis(self.timers.earliest()?))
     }
 
     pub(crate) fn tick(&mut self, now: Instant) {
         self.now = self.now.max(millis(now.saturating_duration_since(self.start)));
-        while let Some(timer) = self.timers.pop(self.now) {
+        while let Some(timer) = self.timers.pop_due(self.now) {
             match timer {
                 Timer::SyncLimit(number) => self.on_sync_limit(number),
                 Timer::Session(id) if self.has_quorum() => self.end_session(id, 0),
                 Timer::Session(_) => self.timers.set(timer, self.now + self.settings.tick_ms()),
                 Timer::LocalSession(number, id) => self.disconnect_session(number, id),
                 Timer::Handshake(id) => self.reject(id, "no handshake in time".to_owned()),
-                // Without a quorum there is no sweep, and the next commit schedules another.
+                // Without a quorum the sweep fails. The next commit then schedules a new sweep.
                 Timer::Sweep => drop(self.sweep_now()),
             }
         }
@@ -179,7 +180,7 @@ impl Ensemble {
 
     /// Encodes the nodes, the sessions and the zxid, for [`Self::restore`].
     pub(crate) fn snapshot(&self) -> Vec<u8> {
-        storage::snapshot(&self.database)
+        storage::encode_snapshot(&self.database)
     }
 
     /// Restarts all running members from a snapshot, or from an empty database, and replays the
@@ -192,7 +193,7 @@ impl Ensemble {
         now: Instant,
     ) -> Result<()> {
         self.tick(now);
-        let database = storage::load(&self.settings, snapshot, transactions)?;
+        let database = storage::load_database(&self.settings, snapshot, transactions)?;
         self.restart_from(database);
         Ok(())
     }
@@ -216,14 +217,14 @@ impl Ensemble {
 
     fn schedule_sweep(&mut self) {
         match self.settings.sweep_interval.map(millis) {
-            Some(interval) if self.database.has_sweepable() => {
+            Some(interval) if self.database.has_sweepable_nodes() => {
                 self.timers.set(Timer::Sweep, (self.now / interval + 1) * interval);
             }
             _ => self.timers.cancel(Timer::Sweep),
         }
     }
 
-    /// Commits changes or a refusal under the next zxid. There must be a quorum.
+    /// Commits a write's changes, or its error code, under the next zxid. Requires a quorum.
     fn commit(
         &mut self,
         origin: RequestOrigin,
@@ -233,15 +234,16 @@ impl Ensemble {
             Ok(changes) => (Code::Ok, changes),
             Err(code) => (code, Vec::new()),
         };
-        let transaction = Arc::new(self.transaction(self.database.zxid + 1, origin, code, changes));
-        if self.settings.history {
+        let transaction =
+            Arc::new(self.new_transaction(self.database.zxid + 1, origin, code, changes));
+        if self.settings.keep_history {
             self.history.push(Transaction::clone(&transaction));
         }
-        let stats = self.append(&transaction);
+        let stats = self.apply_and_distribute(&transaction);
         (transaction, stats)
     }
 
-    fn transaction(
+    fn new_transaction(
         &self,
         zxid: i64,
         from: RequestOrigin,
@@ -253,17 +255,17 @@ impl Ensemble {
     }
 
     /// Applies a transaction to the committed database, and hands it to the members.
-    fn append(&mut self, transaction: &Arc<Transaction>) -> Vec<Stat> {
-        if self.settings.journal {
-            self.effects.push_back(Effect::Committed(storage::transaction(transaction)));
+    fn apply_and_distribute(&mut self, transaction: &Arc<Transaction>) -> Vec<Stat> {
+        if self.settings.report_commits {
+            self.effects.push_back(Effect::Committed(storage::encode_transaction(transaction)));
         }
-        let up_to_date = self.distribute(transaction);
+        let up_to_date = self.distribute_to_members(transaction);
         // Cannot fail, because the changes were validated against this database.
         let applied = self.database.apply(transaction).unwrap_or_default();
         for number in up_to_date {
             self.notify_clients(number, transaction, &applied.events);
         }
-        if self.timers.get(Timer::Sweep).is_some() != self.database.has_sweepable() {
+        if self.timers.get(Timer::Sweep).is_some() != self.database.has_sweepable_nodes() {
             self.schedule_sweep();
         }
         applied.stats
@@ -276,10 +278,11 @@ impl Ensemble {
         for NodeEvent { event, path, acl } in events {
             let Some(member) = self.members.get_mut(&number) else { return };
             for id in member.watches.fire(*event, path) {
-                let may_read =
-                    |to: &ClientConnection| to.identities.check(acl, Permissions::READ).is_ok();
+                let may_read = |to: &ClientConnection| {
+                    to.identities.check_permission(acl, Permissions::READ).is_ok()
+                };
                 if release == Release::V3_4 || self.connections.get(&id).is_some_and(may_read) {
-                    self.send(id, event.frame(path, zxid));
+                    self.send(id, event.event_frame(path, zxid));
                 }
             }
         }

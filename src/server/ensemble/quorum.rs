@@ -1,8 +1,8 @@
 //! Leader election, quorum and replication lag.
 //!
 //! There is no protocol between the members. A command changes the state of one member, and
-//! [`Ensemble::settle`] updates the others at once. The exception is an isolated member: as in
-//! Apache's ensemble, it takes `sync_limit` ticks to notice.
+//! [`Ensemble::reconcile_members`] updates the others at once. The exception is an isolated member:
+//! as in Apache's ensemble, it notices its isolation only after `sync_limit` ticks.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -19,11 +19,11 @@ use crate::server::watches::{ConnectionId, WatchTable};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Lag {
-    /// A write, a sync or a new session at this member makes it apply everything up to that point.
-    /// Then it continues to lag.
+    /// When the member gets a write, a sync or a new session, it applies all transactions up to
+    /// that request. Then it continues to lag.
     UntilNeeded,
     /// Writes, syncs and new sessions at this member take effect, but their replies wait until the
-    /// test lets it catch up. So do the later requests and the pings of these clients.
+    /// test lets the member catch up. The later requests and pings of those clients wait too.
     Held,
 }
 
@@ -49,16 +49,16 @@ pub(super) struct EnsembleMember {
     /// The last transaction that it has applied.
     pub(super) zxid: i64,
     /// The member's own database, while it may be behind the committed database.
-    pub(super) copy: Option<Database>,
-    /// The committed transactions that are not yet applied to `copy`.
+    pub(super) own_database: Option<Database>,
+    /// The committed transactions that are not yet applied to `own_database`.
     backlog: VecDeque<Arc<Transaction>>,
     pub(super) watches: WatchTable,
     pub(super) connections: BTreeSet<ConnectionId>,
     pub(super) sessions: BTreeMap<i64, ConnectionId>,
-    /// The connections whose next reply waits for the backlog.
-    pub(super) waiting: BTreeSet<ConnectionId>,
-    pub(super) received: u64,
-    pub(super) sent: u64,
+    /// The connections whose next reply waits until the member applies more of its `backlog`.
+    pub(super) waiting_connections: BTreeSet<ConnectionId>,
+    pub(super) packets_received: u64,
+    pub(super) packets_sent: u64,
 }
 
 impl EnsembleMember {
@@ -74,9 +74,11 @@ impl EnsembleMember {
 impl Ensemble {
     /// Stops the member from applying transactions, until it catches up, stops or sees an election.
     pub(crate) fn lag(&mut self, member: usize, lag: Lag, now: Instant) -> Result<()> {
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             if !member.is_serving() {
-                return Err(ServerError::State("a member that does not serve cannot lag"));
+                return Err(ServerError::WrongMemberState(
+                    "a member that does not serve cannot lag",
+                ));
             }
             member.lag = Some(lag);
             Ok(())
@@ -85,16 +87,16 @@ impl Ensemble {
 
     /// Lets a lagging member apply up to `count` transactions. It continues to lag.
     pub(crate) fn advance(&mut self, member: usize, count: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |_| Ok(()))?;
+        self.update_member(member, now, |_| Ok(()))?;
         if !self.reaches_leader(member) {
-            return Err(ServerError::State("the member is not in touch with a leader"));
+            return Err(ServerError::WrongMemberState("the member is not in touch with a leader"));
         }
         self.apply_backlog(member, count, i64::MAX);
         Ok(())
     }
 
     pub(crate) fn catch_up(&mut self, member: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             member.lag = None;
             Ok(())
         })
@@ -102,19 +104,19 @@ impl Ensemble {
 
     /// Stops a member. If it was the leader and a majority is left, another member leads at once.
     pub(crate) fn stop(&mut self, member: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |_| Ok(()))?;
+        self.update_member(member, now, |_| Ok(()))?;
         self.reset_member(member, MemberStatus::Stopped);
-        self.settle();
+        self.reconcile_members();
         Ok(())
     }
 
     /// Starts a member, unless it is running.
     pub(crate) fn start(&mut self, member: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             if member.status == MemberStatus::Stopped {
                 member.status = MemberStatus::Looking;
-                member.received = 0;
-                member.sent = 0;
+                member.packets_received = 0;
+                member.packets_sent = 0;
             }
             Ok(())
         })
@@ -123,9 +125,11 @@ impl Ensemble {
     /// Cuts a member off from the others, but not from its clients.
     pub(crate) fn isolate(&mut self, member: usize, now: Instant) -> Result<()> {
         let is_alone = self.members.len() == 1;
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             if is_alone {
-                return Err(ServerError::State("a standalone server has no members to lose"));
+                return Err(ServerError::WrongMemberState(
+                    "a standalone server has no members to lose",
+                ));
             }
             member.isolated = true;
             Ok(())
@@ -133,7 +137,7 @@ impl Ensemble {
     }
 
     pub(crate) fn rejoin(&mut self, member: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             member.isolated = false;
             Ok(())
         })
@@ -142,9 +146,11 @@ impl Ensemble {
     /// Begins a new epoch with this member as the leader. All reachable members close their
     /// connections. A standalone server has no epochs, and only closes its connections.
     pub(crate) fn elect(&mut self, member: usize, now: Instant) -> Result<()> {
-        self.change_member(member, now, |member| {
+        self.update_member(member, now, |member| {
             if !member.is_reachable() {
-                return Err(ServerError::State("a member that is stopped or isolated cannot lead"));
+                return Err(ServerError::WrongMemberState(
+                    "a member that is stopped or isolated cannot lead",
+                ));
             }
             Ok(())
         })?;
@@ -153,11 +159,11 @@ impl Ensemble {
         }
         self.end_epoch();
         self.begin_epoch(member);
-        self.settle();
+        self.reconcile_members();
         Ok(())
     }
 
-    fn change_member(
+    fn update_member(
         &mut self,
         number: usize,
         now: Instant,
@@ -165,7 +171,7 @@ impl Ensemble {
     ) -> Result<()> {
         self.tick(now);
         change(self.members.get_mut(&number).ok_or(ServerError::NoMember(number))?)?;
-        self.settle();
+        self.reconcile_members();
         Ok(())
     }
 
@@ -201,7 +207,7 @@ impl Ensemble {
     }
 
     /// Updates the leader, the followers and the timers after a member's state has changed.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn reconcile_members(&mut self) {
         let leader_left =
             self.leader.is_some_and(|leader| self.status(leader) != MemberStatus::Joined);
         if leader_left || !self.is_majority(|_, member| member.status != MemberStatus::Stopped) {
@@ -216,10 +222,10 @@ impl Ensemble {
         self.admit_members();
         for number in 1..=self.members.len() {
             self.update_sync_timer(number);
-            self.apply_needed(number);
+            self.apply_backlog_as_allowed(number);
         }
         self.schedule_sweep();
-        self.resume_connections();
+        self.retry_all_stalled_requests();
     }
 
     /// Makes each member that can reach the leader a follower, and brings it up to date.
@@ -233,15 +239,15 @@ impl Ensemble {
             if joins {
                 self.reset_member(number, MemberStatus::Joined);
                 if let Some(member) = self.members.get_mut(&number) {
-                    member.copy = None;
+                    member.own_database = None;
                     member.zxid = self.database.zxid;
                 }
             }
         }
     }
 
-    /// Starts a member's sync limit timer if it has lost the leader or the quorum, and cancels the
-    /// timer once it has them again.
+    /// If a member has lost the leader or the quorum, starts its sync limit timer. If the member
+    /// has recovered, cancels the timer.
     fn update_sync_timer(&mut self, number: usize) {
         let timer = Timer::SyncLimit(number);
         let is_healthy = match self.status(number) {
@@ -261,7 +267,7 @@ impl Ensemble {
 
     pub(super) fn on_sync_limit(&mut self, number: usize) {
         self.reset_member(number, MemberStatus::Looking);
-        self.settle();
+        self.reconcile_members();
     }
 
     /// Sets a member's status, closes its connections, and clears the state of its former role.
@@ -271,7 +277,7 @@ impl Ensemble {
         member.lag = None;
         member.backlog = VecDeque::new();
         if !self.settings.read_only {
-            member.copy = None;
+            member.own_database = None;
         }
         for id in member.connections.clone() {
             self.close(id);
@@ -302,7 +308,7 @@ impl Ensemble {
         self.admit_members();
         if self.members.len() > 1 {
             let zxid = ((self.database.zxid >> 32) + 1) << 32;
-            self.append(&Arc::new(self.transaction(
+            self.apply_and_distribute(&Arc::new(self.new_transaction(
                 zxid,
                 RequestOrigin::default(),
                 Code::Ok,
@@ -322,24 +328,29 @@ impl Ensemble {
         }
         self.end_epoch();
         for member in self.members.values_mut() {
-            member.copy = None;
+            member.own_database = None;
             member.zxid = database.zxid;
         }
         self.database = database;
-        self.settle();
+        self.reconcile_members();
     }
 
-    /// Returns the members that apply the transaction at once. Each other member that may still
-    /// answer reads gets a copy of the database from before the transaction.
-    pub(super) fn distribute(&mut self, transaction: &Arc<Transaction>) -> Vec<usize> {
+    /// Hands a transaction to the members, and returns those that apply it at once. Any other
+    /// member that may still answer reads keeps its own copy of the database, without the
+    /// transaction.
+    pub(super) fn distribute_to_members(&mut self, transaction: &Arc<Transaction>) -> Vec<usize> {
         let mut up_to_date = Vec::new();
         for (number, member) in &mut self.members {
             let is_joined = member.status == MemberStatus::Joined;
-            if is_joined && !member.isolated && member.lag.is_none() && member.copy.is_none() {
+            if is_joined
+                && !member.isolated
+                && member.lag.is_none()
+                && member.own_database.is_none()
+            {
                 member.zxid = transaction.zxid;
                 up_to_date.push(*number);
             } else if member.is_serving() || self.settings.read_only {
-                member.copy.get_or_insert_with(|| self.database.clone());
+                member.own_database.get_or_insert_with(|| self.database.clone());
                 if is_joined {
                     member.backlog.push_back(Arc::clone(transaction));
                 }
@@ -349,39 +360,41 @@ impl Ensemble {
     }
 
     /// Applies as much of a member's backlog as its [`Lag`] allows.
-    pub(super) fn apply_needed(&mut self, number: usize) {
+    pub(super) fn apply_backlog_as_allowed(&mut self, number: usize) {
         let Some(member) = self.members.get(&number) else { return };
-        if member.copy.is_none() || !self.reaches_leader(number) {
+        if member.own_database.is_none() || !self.reaches_leader(number) {
             return;
         }
         match member.lag {
             Some(Lag::Held) => {}
             Some(Lag::UntilNeeded) => {
-                let waiting = member.waiting.iter().filter_map(|id| self.connections.get(id));
+                let waiting =
+                    member.waiting_connections.iter().filter_map(|id| self.connections.get(id));
                 let needed = waiting.map(|waiting| waiting.needed_zxid()).fold(0, i64::max);
                 self.apply_backlog(number, usize::MAX, needed);
             }
             None => {
                 self.apply_backlog(number, usize::MAX, i64::MAX);
                 if let Some(member) = self.members.get_mut(&number) {
-                    member.copy = None;
+                    member.own_database = None;
                     member.backlog = VecDeque::new();
                 }
             }
         }
     }
 
-    /// Applies up to `count` transactions, up to the zxid `through`. Sends the queued responses
-    /// after each transaction, so that a read does not see the later writes of its own session.
+    /// Applies at most `count` transactions, and stops at the zxid `through`. Sends the queued
+    /// responses after each transaction, so that a read does not see the later writes of its own
+    /// session.
     fn apply_backlog(&mut self, number: usize, count: usize, through: i64) {
         for _ in 0..count {
             let member = self.members.get_mut(&number).filter(|member| member.zxid < through);
             let Some(member) = member else { return };
             let Some(next) = member.backlog.pop_front() else { return };
-            let Some(copy) = &mut member.copy else { return };
-            let applied = copy.apply(&next).unwrap_or_default();
+            let Some(own_database) = &mut member.own_database else { return };
+            let applied = own_database.apply(&next).unwrap_or_default();
             member.zxid = next.zxid;
-            let waiting = member.waiting.clone();
+            let waiting = member.waiting_connections.clone();
             self.notify_clients(number, &next, &applied.events);
             for id in waiting {
                 self.send_ready_responses(id);

@@ -13,7 +13,7 @@ use crate::proto::opcode::OpCode;
 use crate::secret::Secret;
 use crate::server::database::shuffled;
 use crate::server::request;
-use crate::server::settings::{Result, ServerError, duration, millis};
+use crate::server::settings::{Result, ServerError, duration_from_millis, millis};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
 
@@ -21,8 +21,8 @@ const CREATE_SESSION_OPCODE: i32 = -10;
 const PASSWORD_LEN: usize = 16;
 
 impl Ensemble {
-    /// Expires a session now. Its client learns of it as it would from Apache's server: the
-    /// connection closes, and the next handshake is refused.
+    /// Expires a session now. The client sees the same as with Apache's server: the connection
+    /// closes, and the next handshake is refused.
     pub(crate) fn expire(&mut self, session: i64, now: Instant) -> Result<()> {
         self.tick(now);
         for number in 1..=self.members.len() {
@@ -40,7 +40,7 @@ impl Ensemble {
         Ok(())
     }
 
-    pub(super) fn handshake(
+    pub(super) fn handle_handshake(
         &mut self,
         id: ConnectionId,
         number: usize,
@@ -58,7 +58,7 @@ impl Ensemble {
         if !(read_only || self.reaches_leader(number) && (!is_new || self.has_quorum())) {
             return DispatchOutcome::NeedsLeader;
         }
-        let (min, max) = self.settings.session_timeouts();
+        let (min, max) = self.settings.session_timeout_range_ms();
         let timeout = i64::from(request.timeout_ms).clamp(min, max);
         let granted = if is_new {
             Some(self.open_session(number, timeout))
@@ -80,7 +80,7 @@ impl Ensemble {
             response.timeout_ms = i32::try_from(timeout).unwrap_or(i32::MAX);
             response.session_id = *session;
             response.password = password.expose().to_vec();
-            self.attach(id, number, *session, timeout);
+            self.attach_session(id, number, *session, timeout);
         }
         let mut frame = Vec::new();
         let start = begin_frame(&mut frame);
@@ -104,14 +104,14 @@ impl Ensemble {
         let member = self.members.get(&number).filter(|member| member.is_serving() || read_only);
         let member = member.ok_or("the member has no quorum")?;
         let (request, has_read_only_flag) =
-            request::handshake(body).map_err(|error| format!("bad handshake: {error}"))?;
+            request::decode_handshake(body).map_err(|error| format!("bad handshake: {error}"))?;
         let client_zxid = request.last_zxid;
         let zxid = member.zxid;
         if read_only && !request.read_only {
             Err("the member is read-only, and the client does not accept that".to_owned())
         } else if client_zxid > zxid {
             Err(format!("the client has seen zxid {client_zxid:#x}, and the member only {zxid:#x}"))
-        } else if read_only && self.view(member).sessions.contains_key(&request.session_id) {
+        } else if read_only && self.database_of(member).sessions.contains_key(&request.session_id) {
             Err("a read-only member cannot continue a session of the ensemble".to_owned())
         } else {
             Ok((request, has_read_only_flag))
@@ -122,16 +122,16 @@ impl Ensemble {
         // As in Apache's ids, the member is in the first byte, and the time in the next five. So a
         // restarted server does not reuse the ids of its last run.
         let id = loop {
-            self.last_session =
-                (self.last_session + 1).max((self.unix_ms() << 16) & SESSION_COUNTER_MASK);
-            let id = (number as i64) << 56 | self.last_session & SESSION_COUNTER_MASK;
+            self.last_session_counter =
+                (self.last_session_counter + 1).max((self.unix_ms() << 16) & SESSION_COUNTER_MASK);
+            let id = (number as i64) << 56 | self.last_session_counter & SESSION_COUNTER_MASK;
             if !self.database.sessions.contains_key(&id) {
                 break id;
             }
         };
         let password = self.password_of(id);
         if !self.is_read_only(number) {
-            let timeout = duration(timeout);
+            let timeout = duration_from_millis(timeout);
             let password = password.clone();
             let origin = RequestOrigin { session: id, xid: 0, opcode: CREATE_SESSION_OPCODE };
             self.commit(origin, Ok(vec![Change::OpenSession { id, timeout, password }]));
@@ -155,17 +155,17 @@ impl Ensemble {
         if password.expose() == request.password { Some((id, password)) } else { None }
     }
 
-    fn attach(&mut self, id: ConnectionId, number: usize, session: i64, timeout: i64) {
+    fn attach_session(&mut self, id: ConnectionId, number: usize, session: i64, timeout: i64) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let Some(member) = self.members.get_mut(&number) else { return };
         connection.session = Some(session);
-        connection.timeout = timeout;
+        connection.session_timeout_ms = timeout;
         member.sessions.insert(session, id);
         if !self.is_read_only(number) {
-            self.owners.insert(session, number);
+            self.session_owners.insert(session, number);
         }
         self.timers.cancel(Timer::Handshake(id));
-        self.timers.set(self.session_timer(number, session), self.expiry(self.now, timeout));
+        self.timers.set(self.session_timer(number, session), self.expiry_time(self.now, timeout));
     }
 
     fn session_timer(&self, number: usize, id: i64) -> Timer {
@@ -174,18 +174,18 @@ impl Ensemble {
 
     /// Returns when a session expires. Rounds up to a tick, so that a session never expires before
     /// its timeout.
-    fn expiry(&self, last_frame_at: i64, timeout: i64) -> i64 {
+    fn expiry_time(&self, last_frame_at: i64, timeout: i64) -> i64 {
         let tick = self.settings.tick_ms();
         ((last_frame_at + timeout) / tick + 1) * tick
     }
 
-    /// Extends a session from its connection's last frame, if the member can reach the leader or is
-    /// read-only.
-    pub(super) fn renew(&mut self, id: ConnectionId) {
+    /// If the member reaches the leader or is read-only, restarts the session's timeout from the
+    /// time of the connection's last frame.
+    pub(super) fn renew_session(&mut self, id: ConnectionId) {
         let Some(connection) = self.connections.get(&id) else { return };
         let Some(session) = connection.session else { return };
         let timer = self.session_timer(connection.member, session);
-        let due = self.expiry(connection.last_frame_at, connection.timeout);
+        let due = self.expiry_time(connection.last_frame_at, connection.session_timeout_ms);
         let can_renew =
             self.reaches_leader(connection.member) || self.is_read_only(connection.member);
         if can_renew && self.timers.get(timer).is_some_and(|old| old < due) {
@@ -197,27 +197,28 @@ impl Ensemble {
     pub(super) fn renew_sessions_of(&mut self, number: usize) {
         let connections = self.members.get(&number).map(|member| member.connections.clone());
         for id in connections.unwrap_or_default() {
-            self.renew(id);
+            self.renew_session(id);
         }
     }
 
     /// Restarts each session's timer with its original timeout, as a new leader does.
     pub(super) fn restart_session_timers(&mut self) {
         for (id, session) in &self.database.sessions {
-            self.timers.set(Timer::Session(*id), self.expiry(self.now, millis(session.timeout)));
+            self.timers
+                .set(Timer::Session(*id), self.expiry_time(self.now, millis(session.timeout)));
         }
     }
 
     /// Cancels the sessions' timers, because no session expires without a leader.
     pub(super) fn cancel_session_timers(&mut self) {
         self.timers.retain(|timer| !matches!(timer, Timer::Session(_)));
-        self.owners.clear();
+        self.session_owners.clear();
     }
 
     /// Ends a session and deletes its nodes, in one transaction. There must be a quorum.
     pub(super) fn end_session(&mut self, id: i64, xid: i32) {
         self.timers.cancel(Timer::Session(id));
-        self.owners.remove(&id);
+        self.session_owners.remove(&id);
         let nodes = self.database.sessions.get(&id).into_iter().flat_map(|it| &it.ephemerals);
         let deletes = nodes.map(|path| Change::Delete { path: path.to_string() });
         let mut changes = shuffled(deletes, self.settings.seed, self.database.zxid);
@@ -228,10 +229,12 @@ impl Ensemble {
         );
     }
 
-    /// Closes the connection of a session that has ended, unless it awaits its last reply.
+    /// Closes the connection of an ended session. A connection that is already closing stays open
+    /// until its last reply is sent.
     pub(super) fn disconnect_session(&mut self, number: usize, session: i64) {
         let id = self.members.get(&number).and_then(|member| member.sessions.get(&session));
-        if let Some(id) = id.filter(|id| self.connections.get(id).is_some_and(|it| !it.closing)) {
+        if let Some(id) = id.filter(|id| self.connections.get(id).is_some_and(|it| !it.is_closing))
+        {
             self.close(*id);
         }
     }

@@ -71,7 +71,8 @@ fn run(seed: u64) -> Vec<Heard> {
     let rng = &mut Rng::with_seed(seed);
     let members = [1, 2, 3, 3, 5][rng.usize(..5)];
     let read_only = rng.bool();
-    let settings = Settings { members, read_only, seed, journal: true, ..Settings::default() };
+    let settings =
+        Settings { members, read_only, seed, report_commits: true, ..Settings::default() };
     let mut w = World::new(settings.clone());
     let mut open = BTreeMap::<ConnectionId, Seen>::new();
     let mut trace = Vec::new();

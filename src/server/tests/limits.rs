@@ -22,7 +22,7 @@ fn bad_bytes_close_their_connection_and_nothing_else() {
 
 #[test]
 fn the_largest_frame_passes_in_any_pieces() {
-    let mut w = World::new(Settings { max_frame: 1024, ..Settings::default() });
+    let mut w = World::new(Settings { max_frame_bytes: 1024, ..Settings::default() });
     let a = w.connect(1);
     let largest = set("/", &"x".repeat(1003)).frame(1);
     assert_eq!(largest.len(), 4 + 1024);
@@ -66,7 +66,7 @@ fn waiting_requests_first_stop_the_input_and_then_close_the_connection() {
 
 #[test]
 fn a_multi_neither_nests_nor_multiplies_without_end() {
-    let mut w = World::new(Settings { max_frame: 8192, ..Settings::default() });
+    let mut w = World::new(Settings { max_frame_bytes: 8192, ..Settings::default() });
     let a = w.connect(1);
     let nested = multi(OpCode::Multi, &[multi(OpCode::Multi, &[create("/a", 0)])]);
     assert_eq!(w.ask(&a, &nested), ["MarshallingError"]);
@@ -84,9 +84,12 @@ fn settings_outside_their_limits_are_refused() {
         Settings { tick: Duration::MAX, ..all() },
         Settings { min_session_timeout: Some(Duration::from_secs(41)), ..all() },
         Settings { sweep_interval: Some(Duration::ZERO), ..all() },
-        Settings { max_frame: usize::MAX, ..all() },
+        Settings { max_frame_bytes: usize::MAX, ..all() },
     ] {
-        assert!(matches!(Ensemble::new(settings, Instant::now(), 0), Err(ServerError::Setting(_))));
+        assert!(matches!(
+            Ensemble::new(settings, Instant::now(), 0),
+            Err(ServerError::InvalidSetting(_))
+        ));
     }
 }
 

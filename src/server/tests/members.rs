@@ -182,8 +182,8 @@ fn verbs_name_what_does_not_fit() {
     assert_eq!(w.zk.stop(0, w.now), Err(ServerError::NoMember(0)));
     assert_eq!(w.zk.expire(7, w.now), Err(ServerError::NoSession(7)));
     assert_eq!(w.zk.set_sequence("/a", 1, w.now), Err(ServerError::NoNode("/a".into())));
-    assert!(matches!(w.zk.isolate(1, w.now), Err(ServerError::State(_))));
+    assert!(matches!(w.zk.isolate(1, w.now), Err(ServerError::WrongMemberState(_))));
     w.zk.stop(1, w.now).unwrap();
-    assert!(matches!(w.zk.lag(1, Lag::Held, w.now), Err(ServerError::State(_))));
+    assert!(matches!(w.zk.lag(1, Lag::Held, w.now), Err(ServerError::WrongMemberState(_))));
     assert!(w.try_connect(1, &hello(None, 0, false)).is_none());
 }

@@ -122,7 +122,10 @@ fn release_3_4_refuses_later_operations_and_closes() {
 #[test]
 fn the_operations_of_a_request_are_listed_for_faults() {
     let frame = multi(OpCode::Multi, &[create("/a", 0), delete("/b")]).frame(1);
-    assert_eq!(operations(&frame), [(14, String::new()), (1, "/a".into()), (2, "/b".into())]);
-    assert_eq!(operations(&get("/c").frame(1)), [(4, "/c".into())]);
-    assert_eq!(operations(b"srvr"), []);
+    assert_eq!(
+        opcodes_and_paths(&frame),
+        [(14, String::new()), (1, "/a".into()), (2, "/b".into())]
+    );
+    assert_eq!(opcodes_and_paths(&get("/c").frame(1)), [(4, "/c".into())]);
+    assert_eq!(opcodes_and_paths(b"srvr"), []);
 }

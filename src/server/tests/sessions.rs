@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_session_expires_at_the_first_tick_after_its_timeout() {
-    let mut w = World::new(Settings { history: true, ..Settings::default() });
+    let mut w = World::new(Settings { keep_history: true, ..Settings::default() });
     assert_eq!(w.zk.deadline(), None);
     let a = w.connect(1);
     w.ok(&a, &create("/a", EPHEMERAL));

@@ -4,7 +4,7 @@ use super::*;
 
 /// A world whose journal has each kind of node, and a snapshot from the middle of it.
 fn recorded() -> (World, Client, Vec<u8>) {
-    let mut w = World::new(Settings { journal: true, ..Settings::default() });
+    let mut w = World::new(Settings { report_commits: true, ..Settings::default() });
     let a = w.connect(1);
     w.ok(&a, &create("/c", CONTAINER));
     w.ok(&a, &create("/c/e", EPHEMERAL | SEQUENTIAL));
