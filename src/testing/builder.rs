@@ -1,4 +1,4 @@
-//! The settings of an ensemble, and its start.
+//! The builder that configures and starts an ensemble.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -8,16 +8,16 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use mio::Poll;
 
-use super::driver::{Driver, DriverState, io_error};
+use super::driver::{Driver, DriverState, to_io_error};
 use super::ensemble::Ensemble;
 use super::journal::{Journal, Record};
 use super::link::Route;
 use super::network::Network;
-use super::sockets::{self, FREE_PORT, Sockets};
+use super::sockets::{self, ANY_LOOPBACK_PORT, Sockets};
 use crate::recipes::common::clock;
 use crate::server::{self, Release, Settings};
 
-/// The size limit of an ensemble. It is checked before any port is bound.
+/// The maximum number of members. It is checked before any port is bound.
 const MAX_MEMBERS: usize = 9;
 
 /// The settings of an [`Ensemble`]. [`start`](Self::start) checks them.
@@ -38,8 +38,8 @@ pub struct Builder {
     settings: Settings,
     split_replies: bool,
     journal: Option<Journal>,
-    /// A snapshot, and the transactions after it.
-    recovered: Option<(Vec<u8>, Vec<Vec<u8>>)>,
+    /// The data to start from: a snapshot, and the transactions after it.
+    recovery_data: Option<(Vec<u8>, Vec<Vec<u8>>)>,
 }
 
 impl Ensemble {
@@ -59,8 +59,8 @@ impl Ensemble {
 
 impl Builder {
     fn new() -> Self {
-        let settings = Settings { history: true, ..Settings::default() };
-        Self { settings, split_replies: true, journal: None, recovered: None }
+        let settings = Settings { keep_history: true, ..Settings::default() };
+        Self { settings, split_replies: true, journal: None, recovery_data: None }
     }
 
     /// Sets the number of servers, from 1 to 9. Defaults to 1, a standalone server.
@@ -128,8 +128,8 @@ impl Builder {
         self
     }
 
-    /// Sets the user whom no ACL restricts, as [`digest_id`](crate::digest_id) returns it. By
-    /// default there is none.
+    /// Sets the super user, whom no ACL restricts. The argument is a result of
+    /// [`digest_id`](crate::digest_id). By default there is no super user.
     #[doc(alias = "superDigest")]
     pub fn super_user(mut self, digest_id: &str) -> Self {
         self.settings.super_digest = Some(digest_id.into());
@@ -140,7 +140,7 @@ impl Builder {
     /// on Apache's servers. A larger request closes its connection.
     #[doc(alias = "maxbuffer")]
     pub fn max_request(mut self, bytes: usize) -> Self {
-        self.settings.max_frame = bytes;
+        self.settings.max_frame_bytes = bytes;
         self
     }
 
@@ -159,7 +159,7 @@ impl Builder {
     }
 
     /// Sets whether output is written in two pieces, split at a random byte, so that a client may
-    /// read half a reply. Defaults to true. It costs a system call.
+    /// read half a reply. Defaults to true. Splitting costs an extra system call.
     pub fn split_replies(mut self, split: bool) -> Self {
         self.split_replies = split;
         self
@@ -168,22 +168,22 @@ impl Builder {
     /// Sets whether all transactions are kept for [`Ensemble::history`]. Defaults to true. Memory
     /// then grows with each write.
     pub fn keep_history(mut self, keep: bool) -> Self {
-        self.settings.history = keep;
+        self.settings.keep_history = keep;
         self
     }
 
     /// Passes each change to `store` before any client learns of it. If `store` fails, the server
     /// ends and closes its ports.
     ///
-    /// The first record is a snapshot. Further snapshots follow [`Ensemble::restore`], and whenever
-    /// the transactions exceed both 16 MiB and the size of the last snapshot.
+    /// The first record is a snapshot. Another snapshot is written after [`Ensemble::restore`], and
+    /// whenever the transactions exceed both 16 MiB and the size of the last snapshot.
     ///
-    /// The whole ensemble waits for `store`, so `store` must not use, own or wait for it.
+    /// The whole ensemble waits for `store`, so `store` must not use, own or wait for the ensemble.
     pub fn journal(
         mut self,
         store: impl FnMut(Record<'_>) -> io::Result<()> + Send + 'static,
     ) -> Self {
-        self.settings.journal = true;
+        self.settings.report_commits = true;
         self.journal = Some(Journal::new(Box::new(store)));
         self
     }
@@ -191,7 +191,7 @@ impl Builder {
     /// Starts with the nodes and sessions of a snapshot, and the transactions that a
     /// [`journal`](Self::journal) has stored after it.
     pub fn recover(mut self, snapshot: Vec<u8>, transactions: Vec<Vec<u8>>) -> Self {
-        self.recovered = Some((snapshot, transactions));
+        self.recovery_data = Some((snapshot, transactions));
         self
     }
 
@@ -202,13 +202,13 @@ impl Builder {
     /// * [`ErrorKind::InvalidData`] if the data of [`recover`](Self::recover) cannot be read.
     /// * The error of the system or the journal, such as [`ErrorKind::AddrInUse`].
     pub fn start(self) -> io::Result<Ensemble> {
-        let Self { mut settings, split_replies, journal, recovered } = self;
+        let Self { mut settings, split_replies, journal, recovery_data } = self;
         let invalid = |why: String| Err(io::Error::new(ErrorKind::InvalidInput, why));
         if !(1..=MAX_MEMBERS).contains(&settings.members) {
             return invalid(format!("an ensemble has 1 to {MAX_MEMBERS} members"));
         }
         if settings.addresses.is_empty() {
-            settings.addresses = vec![FREE_PORT; settings.members];
+            settings.addresses = vec![ANY_LOOPBACK_PORT; settings.members];
         } else if settings.addresses.len() != settings.members {
             return invalid(format!("{} members need as many addresses", settings.members));
         }
@@ -217,18 +217,18 @@ impl Builder {
         settings.addresses.clone_from(&addresses);
 
         let poll = Poll::new()?;
-        let splits =
+        let split_rng =
             if split_replies { Some(fastrand::Rng::with_seed(settings.seed)) } else { None };
-        let mut sockets = Sockets::new(poll.registry(), splits)?;
+        let mut sockets = Sockets::new(poll.registry(), split_rng)?;
         for (member, listener) in (1..).zip(listeners) {
-            sockets.add(listener, Route { member, proxy: None })?;
+            sockets.add_listener(listener, Route { member, proxy: None })?;
         }
 
         let (now, unix_ms) = start_of_this_millisecond();
-        let mut ensemble = server::Ensemble::new(settings, now, unix_ms).map_err(io_error)?;
-        if let Some((snapshot, transactions)) = recovered {
+        let mut ensemble = server::Ensemble::new(settings, now, unix_ms).map_err(to_io_error)?;
+        if let Some((snapshot, transactions)) = recovery_data {
             let transactions = transactions.iter().map(Vec::as_slice);
-            ensemble.restore(Some(&snapshot), transactions, now).map_err(io_error)?;
+            ensemble.restore(Some(&snapshot), transactions, now).map_err(to_io_error)?;
         }
         let state = DriverState::new(Network::new(ensemble), sockets, journal);
         let (driver, thread) = Driver::start(state, poll)?;
@@ -236,8 +236,9 @@ impl Builder {
     }
 }
 
-/// Returns when the current millisecond of the wall clock began, and its Unix time. The monotonic
-/// clock is read first, so that the server's wall clock is never behind its clients' wall clock.
+/// Returns the start of the current wall-clock millisecond, as an `Instant` and as Unix time. The
+/// monotonic clock is read first, so that the server's wall clock is never behind its clients' wall
+/// clock.
 fn start_of_this_millisecond() -> (Instant, i64) {
     let now = Instant::now();
     let wall = clock::after(Duration::ZERO).duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,7 +1,8 @@
 //! The server's thread, and the state that it shares with the handles.
 //!
 //! Whoever holds the lock drives the server. A test's command changes the state and then runs the
-//! event loop once, so its effects have reached the journal and the sockets when it returns.
+//! event loop once, so when the command returns, its effects have reached the journal and the
+//! sockets.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -26,26 +27,32 @@ pub(super) struct DriverState {
     /// `None` after the ensemble was dropped.
     pub(super) sockets: Option<Sockets>,
     pub(super) journal: Option<Journal>,
-    /// The armed actions of `Proxy::before`. A message starts an action, and dropping its sender
-    /// cancels it.
-    pub(super) actions: BTreeMap<(ProxyId, FaultId), Sender<FaultId>>,
-    /// Why the server has ended.
-    end: Option<io::Error>,
+    /// A channel to each waiting action of `Proxy::before`. Sending a message starts the action.
+    /// Dropping the sender cancels the action.
+    pub(super) action_starters: BTreeMap<(ProxyId, FaultId), Sender<FaultId>>,
+    /// Why the server has ended, or `None` while it runs.
+    end_reason: Option<io::Error>,
 }
 
 impl DriverState {
     pub(super) fn new(network: Network, sockets: Sockets, journal: Option<Journal>) -> Self {
-        Self { network, sockets: Some(sockets), journal, actions: BTreeMap::new(), end: None }
+        Self {
+            network,
+            sockets: Some(sockets),
+            journal,
+            action_starters: BTreeMap::new(),
+            end_reason: None,
+        }
     }
 
     /// Fails if the server has ended.
-    pub(super) fn check(&self) -> io::Result<()> {
-        let Some(end) = &self.end else { return Ok(()) };
+    pub(super) fn check_running(&self) -> io::Result<()> {
+        let Some(end) = &self.end_reason else { return Ok(()) };
         Err(io::Error::new(end.kind(), format!("the server has ended: {end}")))
     }
 
-    fn end(&mut self, why: io::Error) {
-        self.end.get_or_insert(why);
+    fn shut_down(&mut self, why: io::Error) {
+        self.end_reason.get_or_insert(why);
         if let Some(sockets) = &mut self.sockets {
             sockets.close();
             sockets.wake();
@@ -54,16 +61,17 @@ impl DriverState {
 
     /// Runs one iteration of the event loop, and returns when the next iteration is due.
     fn run_once(&mut self, now: Instant) -> io::Result<Option<Instant>> {
-        self.check()?;
+        self.check_running()?;
         self.network.run(now);
-        // Mark the server as ended during the call, so that it stays ended if the journal panics.
-        self.end = Some(ErrorKind::Other.into());
+        // Mark the server as ended while the journal runs, so that a panic in the journal leaves
+        // the server ended.
+        self.end_reason = Some(ErrorKind::Other.into());
         let stored = self.handle_notices();
-        self.end = None;
+        self.end_reason = None;
         if let Err(error) = stored {
             log::error!("the test server ends, because its journal failed: {error}");
-            self.end(error);
-            self.check()?;
+            self.shut_down(error);
+            self.check_running()?;
         }
         let Some(sockets) = &mut self.sockets else { return Ok(None) };
         sockets.write(&mut self.network, now);
@@ -80,7 +88,7 @@ impl DriverState {
                     }
                 }
                 Notice::Action(proxy, id) => {
-                    if let Some(start) = self.actions.remove(&(proxy, id)) {
+                    if let Some(start) = self.action_starters.remove(&(proxy, id)) {
                         let _ = start.try_send(id);
                     }
                 }
@@ -112,7 +120,7 @@ impl Driver {
     /// Ends the thread, and closes all descriptors. Returns whether the thread ended without a
     /// panic.
     pub(super) fn stop(&self, thread: JoinHandle<()>) -> bool {
-        self.0.lock().end(io::Error::new(ErrorKind::NotConnected, "it was dropped"));
+        self.0.lock().shut_down(io::Error::new(ErrorKind::NotConnected, "it was dropped"));
         let result = thread.join();
         let mut state = self.0.lock();
         state.sockets = None;
@@ -134,7 +142,7 @@ impl Driver {
         mutate: impl FnOnce(&mut DriverState, Instant) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut state = self.0.lock();
-        state.check()?;
+        state.check_running()?;
         let now = Instant::now();
         let result = mutate(&mut state, now);
         // Wake the server's thread, because its deadline may be out of date.
@@ -144,11 +152,11 @@ impl Driver {
     }
 
     /// Runs a command on the ensemble, and carries out its effects.
-    pub(super) fn command<T>(
+    pub(super) fn run_command<T>(
         &self,
         command: impl FnOnce(&mut server::Ensemble, Instant) -> Result<T, ServerError>,
     ) -> io::Result<T> {
-        self.mutate(|state, now| command(&mut state.network.ensemble, now).map_err(io_error))
+        self.mutate(|state, now| command(&mut state.network.ensemble, now).map_err(to_io_error))
     }
 
     /// Calls `is_done`, without the lock, until it returns true.
@@ -161,12 +169,12 @@ impl Driver {
         let deadline = Deadline::after(timeout);
         let mut backoff = Duration::from_micros(100);
         loop {
-            // Check the deadline first, so that `is_done` is called once more after it.
+            // Check the deadline first, so that `is_done` is called once more after the timeout.
             let is_over = deadline.is_over();
             if is_done() {
                 return Ok(());
             }
-            self.0.lock().check()?;
+            self.0.lock().check_running()?;
             if is_over {
                 return Err(io::Error::new(ErrorKind::TimedOut, format!("{what} in {timeout:?}")));
             }
@@ -189,7 +197,7 @@ impl ServerThread {
             if let Some(error) = polled.err().filter(|error| error.kind() != ErrorKind::Interrupted)
             {
                 log::error!("the test server ends, because it cannot poll: {error}");
-                state.end(error);
+                state.shut_down(error);
             }
             if let Some(sockets) = &mut state.sockets {
                 events.iter().for_each(|event| sockets.record_event(event));
@@ -205,23 +213,23 @@ impl ServerThread {
 
 impl Drop for ServerThread {
     fn drop(&mut self) {
-        self.0.0.lock().end(io::Error::other("its thread has panicked"));
+        self.0.0.lock().shut_down(io::Error::other("its thread has panicked"));
     }
 }
 
-pub(super) fn io_error(error: ServerError) -> io::Error {
+pub(super) fn to_io_error(error: ServerError) -> io::Error {
     let kind = match error {
-        ServerError::Setting(_) => ErrorKind::InvalidInput,
+        ServerError::InvalidSetting(_) => ErrorKind::InvalidInput,
         ServerError::NoMember(_) | ServerError::NoSession(_) | ServerError::NoNode(_) => {
             ErrorKind::NotFound
         }
-        ServerError::Data(_) => ErrorKind::InvalidData,
+        ServerError::UnreadableData(_) => ErrorKind::InvalidData,
         _ => ErrorKind::Other,
     };
     io::Error::new(kind, error.to_string())
 }
 
-/// Fails the test from a destructor, unless it has failed already.
+/// Fails the test by panicking, unless the thread is already panicking. For use in destructors.
 #[allow(clippy::panic, reason = "a panic is how a test fails")]
 pub(super) fn fail_test(why: &str) {
     if !thread::panicking() {

@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 #[cfg(doc)]
 use super::Builder;
-use super::driver::{Driver, fail_test, io_error};
+use super::driver::{Driver, fail_test, to_io_error};
 use super::journal::Journal;
 use super::member::{self, Member};
 use super::proxy::Proxy;
@@ -37,8 +37,8 @@ use crate::server;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// A method has had its effect on the servers when it returns; clients learn of it a moment later.
-/// The methods that look at nodes show what is committed, even while members lag, and ignore ACLs.
+/// When a method returns, the servers have already changed. Clients notice a moment later. The
+/// methods that look at nodes show what is committed, even while members lag, and ignore ACLs.
 ///
 /// All methods that return an [`io::Result`] fail once the server has ended because its
 /// [journal](Builder::journal) failed.
@@ -90,15 +90,15 @@ impl Ensemble {
 
     /// Expires a session: deletes its ephemeral nodes, and closes its connection.
     ///
-    /// The client finds out when it reconnects. Until then it may believe that it holds its locks,
-    /// which a real expiry allows only if its process was paused. To let a session run out as it
-    /// does in an outage, use [`Proxy::partition`]. A holder that watches its node may see the
-    /// deletion first, and report it as the cause.
+    /// The client finds out when it reconnects. Until then it may believe that it holds its locks.
+    /// After a real expiry, that happens only if the client's process was paused. To let a session
+    /// time out as in an outage, use [`Proxy::partition`]. A lock holder that watches its node may
+    /// see the deletion before the expiry, and report the deletion as the cause.
     ///
     /// # Errors
     /// [`io::ErrorKind::NotFound`] if there is no such session. Fails without a quorum.
     pub fn expire(&self, session_id: i64) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.expire(session_id, now))
+        self.driver.run_command(|ensemble, now| ensemble.expire(session_id, now))
     }
 
     /// Deletes empty containers and expired TTL nodes now, and returns their number. A container
@@ -107,7 +107,7 @@ impl Ensemble {
     /// # Errors
     /// Fails without a quorum.
     pub fn sweep(&self) -> io::Result<usize> {
-        self.driver.command(server::Ensemble::sweep)
+        self.driver.run_command(server::Ensemble::sweep)
     }
 
     /// Sets the number that the next sequential child of `parent` gets.
@@ -115,7 +115,7 @@ impl Ensemble {
     /// # Errors
     /// [`io::ErrorKind::NotFound`] if there is no such node. Fails without a quorum.
     pub fn set_sequence(&self, parent: &str, next: i32) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.set_sequence(parent, next, now))
+        self.driver.run_command(|ensemble, now| ensemble.set_sequence(parent, next, now))
     }
 
     /// Returns a copy of all nodes and sessions, for [`restore`](Self::restore) or
@@ -135,8 +135,8 @@ impl Ensemble {
     /// [`io::ErrorKind::InvalidData`] if the bytes are not a snapshot. Nothing changes then.
     pub fn restore(&self, snapshot: &[u8]) -> io::Result<()> {
         self.driver.mutate(|state, now| {
-            state.network.ensemble.restore(Some(snapshot), [], now).map_err(io_error)?;
-            state.journal.iter_mut().for_each(Journal::reset);
+            state.network.ensemble.restore(Some(snapshot), [], now).map_err(to_io_error)?;
+            state.journal.iter_mut().for_each(Journal::force_snapshot);
             Ok(())
         })
     }
@@ -172,8 +172,8 @@ impl Ensemble {
         self.inspect(|ensemble| ensemble.history().to_vec())
     }
 
-    /// Waits until `condition` returns true. Calls it at least every 10 ms, on this thread; it may
-    /// use the ensemble and its clients.
+    /// Waits until `condition` returns true. `condition` runs on this thread at least every 10 ms,
+    /// and may use the ensemble and its clients.
     ///
     /// # Errors
     /// [`io::ErrorKind::TimedOut`] after `timeout`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 
-/// The path of the requests that this crate's client sends by itself.
+/// The path that this crate's client uses for its heartbeats and connection probes.
 pub(super) const HEARTBEAT_PATH: &str = "/zookeeper";
 
 /// A direction of a connection.
@@ -30,7 +30,7 @@ pub enum Fault {
     /// `Code::Ok`, the client gets a success for a request that was not applied.
     ///
     /// If the trigger names an operation inside a transaction, the transaction fails at that
-    /// operation. Of reads that the client has merged, only the selected one fails.
+    /// operation. If the client has merged several reads, only the selected read fails.
     Refuse(Code),
 }
 
@@ -59,7 +59,7 @@ pub enum Operation {
     SetAcl,
     /// Checks a version in a transaction.
     Check,
-    /// A transaction in which some operation has the path.
+    /// A transaction with at least one operation on the trigger's path.
     Transaction,
     /// Lets a server catch up.
     Sync,
@@ -107,9 +107,9 @@ impl Operation {
 /// Selects a request by its operation and its path.
 ///
 /// It also finds operations inside transactions, and reads that the client has merged. It never
-/// selects what this crate's client sends by itself: its
-/// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` with which it
-/// probes a new connection.
+/// selects the requests that this crate's client sends by itself:
+/// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` that probes a
+/// new connection.
 ///
 /// ```
 /// use zookeeper_blocking::testing::{Operation, Trigger};
@@ -140,12 +140,13 @@ impl Trigger {
         Self { skip: requests, ..self }
     }
 
-    fn has_path(&self, path: &str) -> bool {
+    fn matches_path(&self, path: &str) -> bool {
         self.path.strip_suffix('*').map_or(self.path == path, |prefix| path.starts_with(prefix))
     }
 
     fn matches(&self, (op, path): &(i32, String)) -> bool {
-        OpCode::from_raw(*op).is_some_and(|op| self.operation.includes(op)) && self.has_path(path)
+        OpCode::from_raw(*op).is_some_and(|op| self.operation.includes(op))
+            && self.matches_path(path)
     }
 
     /// Returns `part` if the trigger matches `operation`.
@@ -155,8 +156,8 @@ impl Trigger {
 
     fn find_in_transaction(&self, operations: &[(i32, String)]) -> Option<RequestPart> {
         if self.operation.includes(OpCode::Multi) {
-            let has_path = operations.iter().any(|(_, path)| self.has_path(path));
-            return if has_path || self.has_path("") { Some(RequestPart::Whole) } else { None };
+            let has_path = operations.iter().any(|(_, path)| self.matches_path(path));
+            return if has_path || self.matches_path("") { Some(RequestPart::Whole) } else { None };
         }
         let index = operations.iter().position(|operation| self.matches(operation))?;
         Some(RequestPart::Write { index, count: operations.len() })
@@ -190,23 +191,23 @@ pub(super) struct FaultHit {
     pub(super) part: RequestPart,
 }
 
-/// The lasting faults of one direction.
+/// The network conditions in one direction. They last until they are changed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct FlowConditions {
+pub(super) struct DirectionConditions {
     pub(super) is_held: bool,
     pub(super) delay: Duration,
 }
 
-/// The lasting faults of a proxy. The default is a healthy network.
+/// The network conditions of a proxy's connections. The default is a healthy network.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Conditions {
-    pub(super) to_server: FlowConditions,
-    pub(super) to_client: FlowConditions,
+pub(super) struct NetworkConditions {
+    pub(super) to_server: DirectionConditions,
+    pub(super) to_client: DirectionConditions,
     pub(super) is_partitioned: bool,
 }
 
-impl Conditions {
-    pub(super) fn flow(&mut self, direction: Direction) -> &mut FlowConditions {
+impl NetworkConditions {
+    pub(super) fn direction_mut(&mut self, direction: Direction) -> &mut DirectionConditions {
         match direction {
             Direction::ToServer => &mut self.to_server,
             Direction::ToClient => &mut self.to_client,
@@ -217,39 +218,39 @@ impl Conditions {
 /// All faults of one proxy.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    pub(super) conditions: Conditions,
+    pub(super) conditions: NetworkConditions,
     /// The armed faults, oldest first.
-    armed: Vec<(FaultId, Trigger, Option<Fault>)>,
-    happened: BTreeSet<FaultId>,
-    next_id: FaultId,
+    armed_faults: Vec<(FaultId, Trigger, Option<Fault>)>,
+    happened_ids: BTreeSet<FaultId>,
+    last_id: FaultId,
 }
 
 impl Faults {
     pub(super) fn arm(&mut self, trigger: Trigger, fault: Option<Fault>) -> FaultId {
-        self.next_id += 1;
-        self.armed.push((self.next_id, trigger, fault));
-        self.next_id
+        self.last_id += 1;
+        self.armed_faults.push((self.last_id, trigger, fault));
+        self.last_id
     }
 
-    /// Returns whether the fault was armed.
+    /// Removes a fault. Returns false if it was no longer armed.
     pub(super) fn disarm(&mut self, id: FaultId) -> bool {
-        let Some(index) = self.armed.iter().position(|(armed, ..)| *armed == id) else {
+        let Some(index) = self.armed_faults.iter().position(|(armed, ..)| *armed == id) else {
             return false;
         };
-        self.armed.remove(index);
+        self.armed_faults.remove(index);
         true
     }
 
-    pub(super) fn is_armed(&self) -> bool {
-        !self.armed.is_empty()
+    pub(super) fn has_armed_faults(&self) -> bool {
+        !self.armed_faults.is_empty()
     }
 
     pub(super) fn set_happened(&mut self, id: FaultId) {
-        self.happened.insert(id);
+        self.happened_ids.insert(id);
     }
 
     pub(super) fn has_happened(&self, id: FaultId) -> bool {
-        self.happened.contains(&id)
+        self.happened_ids.contains(&id)
     }
 
     /// Disarms all faults, and describes each.
@@ -258,12 +259,12 @@ impl Faults {
             let what = fault.map_or_else(|| "an action".to_owned(), |fault| format!("{fault:?}"));
             format!("{what} at {:?} of {:?}", trigger.operation, trigger.path)
         };
-        self.armed.drain(..).map(describe).collect()
+        self.armed_faults.drain(..).map(describe).collect()
     }
 
     /// Returns the faults that hit a request, and disarms them. `operations` is the result of
-    /// [`crate::server::operations`].
-    pub(super) fn hits(&mut self, operations: &[(i32, String)]) -> Vec<FaultHit> {
+    /// [`crate::server::opcodes_and_paths`].
+    pub(super) fn take_hits(&mut self, operations: &[(i32, String)]) -> Vec<FaultHit> {
         let Some((request, parts)) = operations.split_first() else { return Vec::new() };
         match OpCode::from_raw(request.0) {
             Some(OpCode::Sync) if request.1 == HEARTBEAT_PATH => Vec::new(),
@@ -273,20 +274,28 @@ impl Faults {
             // Timing decides which reads are merged, so each counts as a request of its own.
             Some(OpCode::MultiRead) => (parts.iter().enumerate())
                 .filter_map(|(index, read)| {
-                    self.fire(|trigger| trigger.select(read, RequestPart::Read { index }))
+                    self.fire_first_match(|trigger| {
+                        trigger.select(read, RequestPart::Read { index })
+                    })
                 })
                 .collect(),
             Some(OpCode::Multi) => {
-                Vec::from_iter(self.fire(|trigger| trigger.find_in_transaction(parts)))
+                Vec::from_iter(self.fire_first_match(|trigger| trigger.find_in_transaction(parts)))
             }
-            _ => Vec::from_iter(self.fire(|trigger| trigger.select(request, RequestPart::Whole))),
+            _ => Vec::from_iter(
+                self.fire_first_match(|trigger| trigger.select(request, RequestPart::Whole)),
+            ),
         }
     }
 
-    /// Offers a request to the triggers, oldest first, and disarms the first trigger that fires. A
-    /// matching trigger that must still skip requests counts this request instead.
-    fn fire(&mut self, find: impl Fn(&Trigger) -> Option<RequestPart>) -> Option<FaultHit> {
-        let hit = self.armed.iter_mut().find_map(|(id, trigger, fault)| {
+    /// Offers a request to the triggers, oldest first, and disarms the first trigger that fires. If
+    /// a matching trigger still has requests to skip, it does not fire, and its skip count
+    /// decreases by one.
+    fn fire_first_match(
+        &mut self,
+        find: impl Fn(&Trigger) -> Option<RequestPart>,
+    ) -> Option<FaultHit> {
+        let hit = self.armed_faults.iter_mut().find_map(|(id, trigger, fault)| {
             let part = find(trigger)?;
             if trigger.skip > 0 {
                 trigger.skip -= 1;

@@ -4,7 +4,8 @@ use std::io;
 
 use crate::server;
 
-/// A snapshot is due once the logged transactions exceed both this size and the last snapshot.
+/// A snapshot is due once the logged transactions exceed both this size and the size of the last
+/// snapshot.
 const MIN_LOG_BYTES: usize = 16 << 20;
 
 /// What a [journal](super::Builder::journal) has to store.
@@ -37,14 +38,14 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Creates a journal whose first snapshot is due.
+    /// Creates a journal. Its first record will be a snapshot.
     pub(super) fn new(store: JournalStore) -> Self {
         Self { store, bytes_until_snapshot: 0 }
     }
 
     pub(super) fn append(&mut self, transaction: &[u8]) -> io::Result<()> {
-        // The due snapshot will contain this transaction, which may not follow from the earlier
-        // records.
+        // If a snapshot is due, skip the transaction: the snapshot will contain it, and after a
+        // restore it does not continue the earlier records.
         if self.bytes_until_snapshot == 0 {
             return Ok(());
         }
@@ -53,7 +54,7 @@ impl Journal {
     }
 
     /// Makes a snapshot due, because the state no longer follows from the earlier records.
-    pub(super) fn reset(&mut self) {
+    pub(super) fn force_snapshot(&mut self) {
         self.bytes_until_snapshot = 0;
     }
 

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
 
-use super::driver::{Driver, io_error};
+use super::driver::{Driver, to_io_error};
 use crate::server::{Lag, MemberInfo, Role};
 
 /// One server of an [`Ensemble`](super::Ensemble).
@@ -41,31 +41,31 @@ impl Member {
     /// Returns the member's role, its last zxid, and its other state.
     pub fn info(&self) -> io::Result<MemberInfo> {
         self.driver.inspect(|state| {
-            state.check()?;
-            state.network.ensemble.member(self.id).map_err(io_error)
+            state.check_running()?;
+            state.network.ensemble.member(self.id).map_err(to_io_error)
         })
     }
 
     /// Stops applying transactions. The member answers reads with old data, and its watches fire
-    /// late. With [`Lag::UntilNeeded`], each write, sync and new session there makes it catch up
-    /// once, so connect a reader before the write that it should miss. With [`Lag::Held`], they
-    /// wait.
+    /// late. With [`Lag::UntilNeeded`], each write, sync and new session on this member makes it
+    /// catch up once. So connect a reader before the write that the reader should miss. With
+    /// [`Lag::Held`], the replies to writes, syncs and new sessions wait.
     ///
     /// The heartbeat of a client that holds a lock is a `sync`, which needs the member to catch up.
     /// [`sync_heartbeats`](crate::ClientBuilder::sync_heartbeats) turns that off.
     pub fn lag(&self, lag: Lag) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.lag(self.id, lag, now))
+        self.driver.run_command(|ensemble, now| ensemble.lag(self.id, lag, now))
     }
 
     /// Lets a lagging member apply up to the given number of transactions. The member continues to
     /// lag.
     pub fn advance(&self, transactions: usize) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.advance(self.id, transactions, now))
+        self.driver.run_command(|ensemble, now| ensemble.advance(self.id, transactions, now))
     }
 
     /// Applies all transactions, and ends the lag.
     pub fn catch_up(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.catch_up(self.id, now))
+        self.driver.run_command(|ensemble, now| ensemble.catch_up(self.id, now))
     }
 
     /// Stops the member, and closes its connections. If it led and a quorum is left, another member
@@ -74,13 +74,13 @@ impl Member {
     /// The port stays bound, so that no other test can take it. New connections are closed at once.
     #[doc(alias = "kill")]
     pub fn stop(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.stop(self.id, now))
+        self.driver.run_command(|ensemble, now| ensemble.stop(self.id, now))
     }
 
     /// Stops the member if it runs, and starts it again on the same port. Nodes and sessions
     /// survive.
     pub fn restart(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| {
+        self.driver.run_command(|ensemble, now| {
             if ensemble.member(self.id)?.role != Role::Stopped {
                 ensemble.stop(self.id, now)?;
             }
@@ -90,22 +90,22 @@ impl Member {
 
     /// Cuts the member off from the other members, but not from its clients.
     ///
-    /// For the [sync limit](super::Builder::sync_limit), it answers pings and reads with old data,
-    /// while writes hang and the leader may expire its sessions. Then it closes its connections. An
-    /// isolated leader is replaced at that time.
+    /// Until the [sync limit](super::Builder::sync_limit) has passed, the member answers pings, and
+    /// answers reads with old data. Meanwhile writes hang, and the leader may expire its sessions.
+    /// Then the member closes its connections. An isolated leader is replaced at that time.
     pub fn isolate(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.isolate(self.id, now))
+        self.driver.run_command(|ensemble, now| ensemble.isolate(self.id, now))
     }
 
     /// Ends the isolation.
     pub fn rejoin(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.rejoin(self.id, now))
+        self.driver.run_command(|ensemble, now| ensemble.rejoin(self.id, now))
     }
 
     /// Makes this member the leader of a new epoch. As in any election, the members close their
     /// connections, and each session gets its whole timeout again. A single member has no epochs.
     pub fn elect(&self) -> io::Result<()> {
-        self.driver.command(|ensemble, now| ensemble.elect(self.id, now))
+        self.driver.run_command(|ensemble, now| ensemble.elect(self.id, now))
     }
 }
 
@@ -116,7 +116,7 @@ impl fmt::Debug for Member {
     }
 }
 
-/// Joins addresses. A server that listens on all interfaces is reached through loopback.
+/// Joins addresses with commas. Replaces a wildcard address, such as `0.0.0.0`, with loopback.
 pub(super) fn connect_string(addresses: impl IntoIterator<Item = SocketAddr>) -> String {
     let hosts = addresses.into_iter().map(|mut address| {
         match address {

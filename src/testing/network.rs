@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use super::fault::{Conditions, Fault, FaultHit, FaultId, Faults, RequestPart};
+use super::fault::{Fault, FaultHit, FaultId, Faults, NetworkConditions, RequestPart};
 use super::link::{ClientLink, LinkState, LinkStep, ProxyId, Route};
 use super::reply::{self, ReplyFault};
 use super::trace;
@@ -18,7 +18,7 @@ const MAX_OUTPUT_BYTES: usize = 64 << 20;
 /// Identifies a link. Never reused.
 pub(super) type LinkId = usize;
 
-/// What the driver must handle before it sends any output.
+/// An event that the driver must handle before it sends any output.
 #[derive(Debug)]
 pub(super) enum Notice {
     Committed(Vec<u8>),
@@ -29,17 +29,17 @@ pub(super) enum Notice {
 }
 
 pub(super) struct Network {
-    /// Call [`Network::run`] after changing it.
+    /// After a change to the ensemble, call [`Network::run`].
     pub(super) ensemble: server::Ensemble,
     pub(super) notices: Vec<Notice>,
     links: BTreeMap<LinkId, ClientLink>,
-    connections: BTreeMap<ConnectionId, LinkId>,
+    links_by_connection: BTreeMap<ConnectionId, LinkId>,
     /// The links that may have work to do. `run` and `flush` visit only these links.
-    busy: BTreeSet<LinkId>,
+    busy_links: BTreeSet<LinkId>,
     proxies: BTreeMap<ProxyId, Faults>,
-    next_proxy: ProxyId,
-    /// How many entries of the history were offered to the log.
-    traced: usize,
+    last_proxy_id: ProxyId,
+    /// The number of history entries already logged, or skipped because logging was off.
+    traced_history_len: usize,
 }
 
 impl Network {
@@ -48,17 +48,17 @@ impl Network {
             ensemble,
             notices: Vec::new(),
             links: BTreeMap::new(),
-            connections: BTreeMap::new(),
-            busy: BTreeSet::new(),
+            links_by_connection: BTreeMap::new(),
+            busy_links: BTreeSet::new(),
             proxies: BTreeMap::new(),
-            next_proxy: 0,
-            traced: 0,
+            last_proxy_id: 0,
+            traced_history_len: 0,
         }
     }
 
     // ---- the clients' side ----
 
-    /// Adds a connection, and returns whether it was within the limit.
+    /// Adds a link. Returns false, and adds nothing, if there are too many links.
     pub(super) fn accept(&mut self, id: LinkId, route: Route, peer: SocketAddr) -> bool {
         // The ensemble limits its open connections. This limit also covers the links that a proxy
         // holds back, and the closed links that linger.
@@ -70,27 +70,27 @@ impl Network {
         let faults = route.proxy.and_then(|proxy| self.proxies.get(&proxy));
         let conditions = faults.map(|faults| faults.conditions).unwrap_or_default();
         self.links.insert(id, ClientLink::new(route, peer, conditions));
-        self.busy.insert(id);
+        self.busy_links.insert(id);
         true
     }
 
     pub(super) fn wants_input(&self, id: LinkId) -> bool {
-        let max_frame = self.ensemble.settings().max_frame;
-        self.links.get(&id).is_some_and(|link| link.wants_input(max_frame))
+        let max_frame_bytes = self.ensemble.settings().max_frame_bytes;
+        self.links.get(&id).is_some_and(|link| link.wants_input(max_frame_bytes))
     }
 
-    pub(super) fn received(&mut self, id: LinkId, bytes: &[u8], now: Instant) {
+    pub(super) fn push_input(&mut self, id: LinkId, bytes: &[u8], now: Instant) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        if !matches!(link.stage, LinkState::Closed { .. }) {
+        if !matches!(link.state, LinkState::Closed { .. }) {
             link.input.push(bytes, link.conditions.to_server.delay, now);
-            self.busy.insert(id);
+            self.busy_links.insert(id);
         }
     }
 
-    /// The client sends no more. Unless the connection `is_broken`, it may still read.
-    pub(super) fn input_ended(&mut self, id: LinkId, is_broken: bool, now: Instant) {
+    /// Records the end of the client's input. If `is_broken` is false, the client may still read.
+    pub(super) fn end_input(&mut self, id: LinkId, is_broken: bool, now: Instant) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        self.busy.insert(id);
+        self.busy_links.insert(id);
         link.input.close(link.conditions.to_server.delay, now);
         if is_broken || link.conditions.is_partitioned {
             link.is_broken = true;
@@ -99,7 +99,7 @@ impl Network {
         // The client is gone, so it cannot retransmit the bytes that the partition has dropped.
         if link.conditions.is_partitioned {
             link.input.discard();
-            if link.stage == LinkState::New {
+            if link.state == LinkState::New {
                 self.close(id, now);
             }
         }
@@ -114,12 +114,12 @@ impl Network {
         mut send: impl FnMut(LinkId, &[u8], bool) -> Option<usize>,
     ) -> Vec<LinkId> {
         let mut finished = Vec::new();
-        for id in std::mem::take(&mut self.busy) {
+        for id in std::mem::take(&mut self.busy_links) {
             let Some(link) = self.links.get_mut(&id) else { continue };
-            if !link.sendable().is_empty() {
-                match send(id, link.sendable(), link.has_handshake) {
+            if !link.sendable_bytes().is_empty() {
+                match send(id, link.sendable_bytes(), link.has_handshake) {
                     Some(len) => link.output.take(len),
-                    None => self.input_ended(id, true, now),
+                    None => self.end_input(id, true, now),
                 }
             }
             match self.links.get(&id) {
@@ -127,7 +127,7 @@ impl Network {
                     self.links.remove(&id);
                     finished.push(id);
                 }
-                Some(link) if !link.is_idle() => _ = self.busy.insert(id),
+                Some(link) if !link.is_idle() => _ = self.busy_links.insert(id),
                 _ => {}
             }
         }
@@ -137,28 +137,33 @@ impl Network {
     // ---- faults ----
 
     pub(super) fn add_proxy(&mut self) -> ProxyId {
-        self.next_proxy += 1;
-        self.proxies.insert(self.next_proxy, Faults::default());
-        self.next_proxy
+        self.last_proxy_id += 1;
+        self.proxies.insert(self.last_proxy_id, Faults::default());
+        self.last_proxy_id
     }
 
     pub(super) fn faults(&mut self, proxy: ProxyId) -> Option<&mut Faults> {
         self.proxies.get_mut(&proxy)
     }
 
-    /// Changes the lasting faults of a proxy, for its present and future connections.
-    pub(super) fn change(&mut self, proxy: ProxyId, now: Instant, how: impl Fn(&mut Conditions)) {
+    /// Changes the network conditions of a proxy, for its present and future connections.
+    pub(super) fn change_conditions(
+        &mut self,
+        proxy: ProxyId,
+        now: Instant,
+        how: impl Fn(&mut NetworkConditions),
+    ) {
         let Some(faults) = self.proxies.get_mut(&proxy) else { return };
         how(&mut faults.conditions);
         for link in self.links.values_mut().filter(|link| link.route.proxy == Some(proxy)) {
             link.conditions = faults.conditions;
             if link.conditions.to_server.delay.is_zero() {
-                link.input.end_delays();
+                link.input.deliver_all();
             }
             if link.conditions.to_client.delay.is_zero() {
-                link.output.end_delays();
+                link.output.deliver_all();
             }
-            if let LinkState::Closed { since } = &mut link.stage {
+            if let LinkState::Closed { since } = &mut link.state {
                 *since = now;
             }
         }
@@ -168,7 +173,7 @@ impl Network {
     pub(super) fn cut(&mut self, proxy: ProxyId, now: Instant) {
         let links = self.links.iter().filter(|(_, link)| link.route.proxy == Some(proxy));
         for id in links.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.input_ended(id, true, now);
+            self.end_input(id, true, now);
             self.close(id, now);
         }
     }
@@ -179,7 +184,7 @@ impl Network {
             faults.set_happened(action);
         }
         for link in self.links.values_mut().filter(|link| link.route.proxy == Some(proxy)) {
-            link.actions.retain(|id| *id != action);
+            link.awaited_actions.retain(|id| *id != action);
         }
     }
 
@@ -188,21 +193,21 @@ impl Network {
     /// Fires the expired timers, and passes all available input to the ensemble.
     pub(super) fn run(&mut self, now: Instant) {
         self.ensemble.tick(now);
-        self.take_effects(now);
-        for id in Vec::from_iter(self.busy.iter().copied()) {
+        self.perform_effects(now);
+        for id in Vec::from_iter(self.busy_links.iter().copied()) {
             if let Some(link) = self.links.get_mut(&id) {
-                link.input.advance(now);
-                link.output.advance(now);
+                link.input.deliver_due(now);
+                link.output.deliver_due(now);
             }
-            while self.step(id, now).is_some() {
-                self.take_effects(now);
+            while self.run_next_step(id, now).is_some() {
+                self.perform_effects(now);
             }
         }
     }
 
     /// Returns when [`Network::run`] has something to do, which may be `now`.
     pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
-        let links = self.busy.iter().filter_map(|id| self.links.get(id));
+        let links = self.busy_links.iter().filter_map(|id| self.links.get(id));
         let times = links.filter_map(|link| {
             if link.next_step(&self.ensemble).is_some() { Some(now) } else { link.deadline() }
         });
@@ -210,20 +215,20 @@ impl Network {
     }
 
     /// Takes the next step of a link. Returns `None` if the link has nothing to do.
-    fn step(&mut self, id: LinkId, now: Instant) -> Option<()> {
+    fn run_next_step(&mut self, id: LinkId, now: Instant) -> Option<()> {
         let link = self.links.get_mut(&id)?;
         match link.next_step(&self.ensemble)? {
             LinkStep::Open => {
                 let connection = self.ensemble.accept(link.route.member, link.peer, now);
-                link.stage = LinkState::Open(connection);
-                self.connections.insert(connection, id);
+                link.state = LinkState::Open(connection);
+                self.links_by_connection.insert(connection, id);
             }
             LinkStep::Frame(connection, len) => self.pass_frame(id, connection, len, now)?,
-            LinkStep::Other(connection) => {
-                self.ensemble.receive(connection, link.input.arrived(), now);
+            LinkStep::Unframed(connection) => {
+                self.ensemble.receive(connection, link.input.arrived_bytes(), now);
                 link.input.take(usize::MAX);
             }
-            LinkStep::End => self.close(id, now),
+            LinkStep::Close => self.close(id, now),
         }
         Some(())
     }
@@ -237,19 +242,22 @@ impl Network {
         now: Instant,
     ) -> Option<()> {
         let link = self.links.get_mut(&id)?;
-        let frame = link.input.arrived().get(..len)?;
+        let frame = link.input.arrived_bytes().get(..len)?;
         let faults =
             link.route.proxy.and_then(|proxy| Some(proxy).zip(self.proxies.get_mut(&proxy)));
         let mut hits = Vec::new();
         if let Some((proxy, faults)) = faults {
-            if link.hits.is_none() && link.has_handshake && faults.is_armed() {
-                let hits = link.hits.insert(faults.hits(&server::operations(frame)));
-                link.actions
+            if link.next_request_hits.is_none() && link.has_handshake && faults.has_armed_faults() {
+                let hits = link
+                    .next_request_hits
+                    .insert(faults.take_hits(&server::opcodes_and_paths(frame)));
+                link.awaited_actions
                     .extend(hits.iter().filter(|hit| hit.fault.is_none()).map(|hit| hit.id));
-                self.notices.extend(link.actions.iter().map(|id| Notice::Action(proxy, *id)));
+                self.notices
+                    .extend(link.awaited_actions.iter().map(|id| Notice::Action(proxy, *id)));
                 return Some(());
             }
-            hits = link.hits.take().unwrap_or_default();
+            hits = link.next_request_hits.take().unwrap_or_default();
             hits.iter().filter(|hit| !loses_reply(hit)).for_each(|hit| faults.set_happened(hit.id));
         }
         if hits.iter().any(|hit| hit.fault == Some(Fault::LoseRequest)) {
@@ -257,7 +265,7 @@ impl Network {
             return Some(());
         }
         if trace::is_enabled() {
-            trace::request(link.route.member, self.ensemble.session_of(connection), frame);
+            trace::log_request(link.route.member, self.ensemble.session_of(connection), frame);
         }
         match hits.first() {
             Some(&FaultHit { fault: Some(Fault::Refuse(code)), part, .. })
@@ -269,31 +277,32 @@ impl Network {
         }
         if let Some(fault) = reply_fault(&hits, frame) {
             let ids = hits.iter().filter(|hit| loses_reply(hit)).map(|hit| hit.id).collect();
-            link.reply_faults.extend(reply::xid(frame).map(|xid| (xid, fault, ids)));
+            link.reply_faults.extend(reply::xid_of_frame(frame).map(|xid| (xid, fault, ids)));
         }
         link.has_handshake = true;
         link.input.take(len);
         Some(())
     }
 
-    fn take_effects(&mut self, now: Instant) {
+    fn perform_effects(&mut self, now: Instant) {
         let history = self.ensemble.history();
         if trace::is_enabled() {
-            history.iter().skip(self.traced).for_each(trace::transaction);
+            history.iter().skip(self.traced_history_len).for_each(trace::log_transaction);
         }
-        self.traced = history.len();
+        self.traced_history_len = history.len();
         while let Some(effect) = self.ensemble.next_effect() {
             match effect {
                 Effect::Send(connection, frame) => _ = self.send(connection, frame, now),
                 Effect::Close(connection) => {
-                    if let Some(&id) = self.connections.get(&connection) {
+                    if let Some(&id) = self.links_by_connection.get(&connection) {
                         self.close(id, now);
                     }
                 }
                 Effect::Committed(record) => self.notices.push(Notice::Committed(record)),
                 Effect::Unimplemented(what) => self.notices.push(Notice::Unimplemented(what)),
                 Effect::Rejected(connection, why) => {
-                    let link = self.connections.get(&connection).and_then(|id| self.links.get(id));
+                    let link =
+                        self.links_by_connection.get(&connection).and_then(|id| self.links.get(id));
                     self.notices.extend(link.map(|link| Notice::Rejected(link.peer, why)));
                 }
             }
@@ -301,13 +310,16 @@ impl Network {
     }
 
     fn send(&mut self, connection: ConnectionId, frame: Vec<u8>, now: Instant) -> Option<()> {
-        let id = *self.connections.get(&connection)?;
+        let id = *self.links_by_connection.get(&connection)?;
         let link = self.links.get_mut(&id)?;
         // The first frame is the handshake, which has no header.
         if std::mem::replace(&mut link.has_replied, true) && trace::is_enabled() {
-            self.ensemble.session_of(connection).and_then(|id| trace::reply(id, &frame));
+            self.ensemble.session_of(connection).and_then(|id| trace::log_reply(id, &frame));
         }
-        let fault = link.reply_faults.iter().position(|(xid, ..)| reply::xid(&frame) == Some(*xid));
+        let fault = link
+            .reply_faults
+            .iter()
+            .position(|(xid, ..)| reply::xid_of_frame(&frame) == Some(*xid));
         let frame = match fault {
             Some(at) => {
                 let (_, fault, ids) = link.reply_faults.remove(at);
@@ -322,15 +334,16 @@ impl Network {
             None => self.close(id, now),
             Some(_) if link.is_broken => {}
             Some(_)
-                if link.output.len() > MAX_OUTPUT_BYTES + self.ensemble.settings().max_frame =>
+                if link.output.len()
+                    > MAX_OUTPUT_BYTES + self.ensemble.settings().max_frame_bytes =>
             {
                 self.notices.push(Notice::Rejected(link.peer, "it does not read".to_owned()));
-                self.input_ended(id, true, now);
+                self.end_input(id, true, now);
                 self.close(id, now);
             }
             Some(frame) => {
                 link.output.push(&frame, link.conditions.to_client.delay, now);
-                self.busy.insert(id);
+                self.busy_links.insert(id);
             }
         }
         Some(())
@@ -339,22 +352,22 @@ impl Network {
     /// Closes a link at the ensemble. The client still gets the output so far.
     fn close(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        match link.stage {
+        match link.state {
             LinkState::New => {}
             LinkState::Open(connection) => {
-                self.connections.remove(&connection);
+                self.links_by_connection.remove(&connection);
                 self.ensemble.disconnected(connection, now);
             }
             LinkState::Closed { .. } => return,
         }
-        link.stage = LinkState::Closed { since: now };
+        link.state = LinkState::Closed { since: now };
         link.input.discard();
         link.output.close(link.conditions.to_client.delay, now);
-        self.busy.insert(id);
+        self.busy_links.insert(id);
     }
 }
 
-/// Returns what the faults that have hit `request` do to its reply.
+/// Returns how the faults in `hits` change the reply to `request`, or `None` if they do not.
 fn reply_fault(hits: &[FaultHit], request: &[u8]) -> Option<ReplyFault> {
     if hits.iter().any(|hit| hit.fault == Some(Fault::LoseReply)) {
         return Some(ReplyFault::Lose);
@@ -369,7 +382,7 @@ fn reply_fault(hits: &[FaultHit], request: &[u8]) -> Option<ReplyFault> {
             Some(ReplyFault::FailTransaction { index, count, code })
         }
         (RequestPart::Read { .. }, _) => {
-            let reads = server::operations(request).into_iter().skip(1).enumerate();
+            let reads = server::opcodes_and_paths(request).into_iter().skip(1).enumerate();
             let reads = reads.map(|(index, (op, _))| {
                 let refusal =
                     refusals.clone().find(|(part, _)| *part == RequestPart::Read { index });
@@ -380,7 +393,8 @@ fn reply_fault(hits: &[FaultHit], request: &[u8]) -> Option<ReplyFault> {
     }
 }
 
-/// Whether the fault drops the reply. Such a fault counts as happened only once there is a reply.
+/// Whether the fault drops the reply. Such a fault counts as happened only when the ensemble
+/// replies.
 fn loses_reply(hit: &FaultHit) -> bool {
     hit.fault == Some(Fault::LoseReply)
 }

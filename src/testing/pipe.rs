@@ -10,9 +10,10 @@ const MAX_IDLE_CAPACITY: usize = 128 * 1024;
 pub(super) struct Pipe {
     bytes: Vec<u8>,
     /// The bytes before this position have been taken.
-    start: usize,
-    /// When each delayed piece arrives, and its length. The end of the stream has the length 0.
-    delayed: VecDeque<(Instant, usize)>,
+    taken_len: usize,
+    /// When each delayed piece arrives, and its length. A piece of length 0 marks the end of the
+    /// stream.
+    delayed_pieces: VecDeque<(Instant, usize)>,
     /// The total length of the delayed pieces.
     delayed_len: usize,
     is_closed: bool,
@@ -22,47 +23,47 @@ impl Pipe {
     /// Adds bytes that arrive after `delay`, but not before the earlier bytes.
     pub(super) fn push(&mut self, bytes: &[u8], delay: Duration, now: Instant) {
         self.bytes.extend_from_slice(bytes);
-        if !delay.is_zero() || !self.delayed.is_empty() {
-            self.delayed.push_back((now + delay, bytes.len()));
+        if !delay.is_zero() || !self.delayed_pieces.is_empty() {
+            self.delayed_pieces.push_back((now + delay, bytes.len()));
             self.delayed_len += bytes.len();
         }
     }
 
-    /// Ends the stream. The end is delayed as bytes are.
+    /// Ends the stream. The end arrives after `delay`, like any bytes.
     pub(super) fn close(&mut self, delay: Duration, now: Instant) {
         self.push(&[], delay, now);
         self.is_closed = true;
     }
 
     /// Delivers the delayed pieces that are due.
-    pub(super) fn advance(&mut self, now: Instant) {
-        while let Some(&(_, len)) = self.delayed.front().filter(|(due, _)| *due <= now) {
+    pub(super) fn deliver_due(&mut self, now: Instant) {
+        while let Some(&(_, len)) = self.delayed_pieces.front().filter(|(due, _)| *due <= now) {
             self.delayed_len -= len;
-            self.delayed.pop_front();
+            self.delayed_pieces.pop_front();
         }
     }
 
     /// Delivers all delayed pieces.
-    pub(super) fn end_delays(&mut self) {
-        self.delayed.clear();
+    pub(super) fn deliver_all(&mut self) {
+        self.delayed_pieces.clear();
         self.delayed_len = 0;
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.delayed.front().map(|(due, _)| *due)
+        self.delayed_pieces.front().map(|(due, _)| *due)
     }
 
     /// Returns the bytes that have arrived and were not taken.
-    pub(super) fn arrived(&self) -> &[u8] {
-        self.bytes.get(self.start..self.bytes.len() - self.delayed_len).unwrap_or_default()
+    pub(super) fn arrived_bytes(&self) -> &[u8] {
+        self.bytes.get(self.taken_len..self.bytes.len() - self.delayed_len).unwrap_or_default()
     }
 
     /// Removes up to `len` bytes that have arrived.
     pub(super) fn take(&mut self, len: usize) {
-        self.start += len.min(self.arrived().len());
-        if self.start >= self.len() {
-            self.bytes.drain(..self.start);
-            self.start = 0;
+        self.taken_len += len.min(self.arrived_bytes().len());
+        if self.taken_len >= self.len() {
+            self.bytes.drain(..self.taken_len);
+            self.taken_len = 0;
             if self.bytes.is_empty() {
                 self.bytes.shrink_to(MAX_IDLE_CAPACITY);
             }
@@ -76,7 +77,7 @@ impl Pipe {
 
     /// Returns the number of bytes, including the delayed bytes.
     pub(super) fn len(&self) -> usize {
-        self.bytes.len() - self.start
+        self.bytes.len() - self.taken_len
     }
 
     /// Whether the sender has ended the stream.
@@ -84,9 +85,9 @@ impl Pipe {
         self.is_closed
     }
 
-    /// Whether the end has arrived. There may be bytes before it.
+    /// Whether the end of the stream has arrived. Some bytes may not have been taken yet.
     pub(super) fn has_ended(&self) -> bool {
-        self.is_closed && self.delayed.is_empty()
+        self.is_closed && self.delayed_pieces.is_empty()
     }
 }
 
@@ -103,12 +104,12 @@ mod tests {
         pipe.push(b"cd", second, now);
         pipe.push(b"ef", Duration::ZERO, now);
         pipe.close(2 * second, now);
-        pipe.advance(now);
-        assert_eq!((pipe.arrived(), pipe.deadline()), (&b"ab"[..], Some(now + second)));
+        pipe.deliver_due(now);
+        assert_eq!((pipe.arrived_bytes(), pipe.deadline()), (&b"ab"[..], Some(now + second)));
         pipe.take(5);
-        pipe.advance(now + second);
-        assert_eq!((pipe.arrived(), pipe.has_ended()), (&b"cdef"[..], false));
-        pipe.advance(now + 2 * second);
+        pipe.deliver_due(now + second);
+        assert_eq!((pipe.arrived_bytes(), pipe.has_ended()), (&b"cdef"[..], false));
+        pipe.deliver_due(now + 2 * second);
         assert!(pipe.has_ended());
     }
 }

@@ -10,15 +10,15 @@ use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
 use super::driver::{Driver, DriverState, fail_test};
-use super::fault::{Conditions, Direction, Fault, FaultId, Faults, Trigger};
+use super::fault::{Direction, Fault, FaultId, Faults, NetworkConditions, Trigger};
 use super::link::{ProxyId, Route};
 use super::member;
-use super::sockets::{self, FREE_PORT};
+use super::sockets::{self, ANY_LOOPBACK_PORT};
 use crate::client::Client;
 
 /// The limit for [`Proxy::delay`].
 const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
-/// How long the drop waits for actions: twice the default timeout of a call.
+/// How long dropping a proxy waits for its running actions: twice the default timeout of a call.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Extra ports of an ensemble, whose connections can be given faults. Other clients are not
@@ -46,8 +46,8 @@ const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 ///
 /// # Panics
 /// Dropping the proxy closes its ports and connections. It then panics if an armed fault has never
-/// happened, because the test has not shown what it was written for; and if an action has panicked
-/// or still runs after 60 s. It does not panic while the thread is panicking.
+/// happened, because the test has missed the case that it was written for. It also panics if an
+/// action has panicked or still runs after 60 s. It does not panic while the thread is panicking.
 pub struct Proxy {
     driver: Driver,
     id: ProxyId,
@@ -63,10 +63,10 @@ impl Proxy {
         let id = driver.inspect(|state| state.network.add_proxy());
         let mut proxy = Self { driver, id, addresses: Vec::new(), actions: Mutex::default() };
         for member in 1..=members {
-            let (listener, address) = sockets::listen(FREE_PORT)?;
+            let (listener, address) = sockets::listen(ANY_LOOPBACK_PORT)?;
             let route = Route { member, proxy: Some(id) };
             proxy.driver.mutate(|state, _| match &mut state.sockets {
-                Some(sockets) => sockets.add(listener, route),
+                Some(sockets) => sockets.add_listener(listener, route),
                 None => Ok(()),
             })?;
             proxy.addresses.push(address);
@@ -98,7 +98,7 @@ impl Proxy {
     /// As with TCP, a connection that outlasts the partition loses nothing. If the client closes
     /// the connection earlier, the server never gets the requests that were in transit.
     pub fn partition(&self) {
-        self.change(|conditions| {
+        self.change_conditions(|conditions| {
             conditions.is_partitioned = true;
             conditions.to_server.is_held = true;
             conditions.to_client.is_held = true;
@@ -108,24 +108,26 @@ impl Proxy {
     /// Holds back everything in one direction. All of it arrives after [`heal`](Self::heal), even
     /// if the sender has closed the connection meanwhile.
     pub fn hold(&self, direction: Direction) {
-        self.change(|conditions| conditions.flow(direction).is_held = true);
+        self.change_conditions(|conditions| conditions.direction_mut(direction).is_held = true);
     }
 
     /// Delays everything in one direction, by at most a day. The order stays.
     pub fn delay(&self, direction: Direction, delay: Duration) {
-        self.change(|conditions| conditions.flow(direction).delay = delay.min(MAX_DELAY));
+        self.change_conditions(|conditions| {
+            conditions.direction_mut(direction).delay = delay.min(MAX_DELAY)
+        });
     }
 
     /// Ends the partition, the holds and the delays, and delivers what has waited. Armed faults
     /// stay armed.
     pub fn heal(&self) {
-        self.change(|conditions| *conditions = Conditions::default());
+        self.change_conditions(|conditions| *conditions = NetworkConditions::default());
     }
 
     /// Closes all connections on both sides, and drops what was held or delayed. Sessions stay
     /// open, and clients can connect again.
     pub fn cut(&self) {
-        mutate(&self.driver, |state, now| state.network.cut(self.id, now));
+        mutate_if_running(&self.driver, |state, now| state.network.cut(self.id, now));
     }
 
     /// Arms a fault for the request that `trigger` selects.
@@ -136,8 +138,8 @@ impl Proxy {
     /// Runs `action` just before the server gets the request that `trigger` selects. This puts
     /// another client's step between two steps of the code under test.
     ///
-    /// The action runs on a thread of its own, and may use the ensemble and other clients. That
-    /// request's connection waits for it, pings included.
+    /// The action runs on a thread of its own, and may use the ensemble and other clients. Until
+    /// the action returns, the request's connection passes nothing to the server, not even pings.
     ///
     /// ```
     /// use zookeeper_blocking::{Code, CreateMode, Version};
@@ -172,12 +174,12 @@ impl Proxy {
             let Ok(id) = started.recv() else { return };
             let has_panicked = catch_unwind(AssertUnwindSafe(action)).is_err();
             let _ = report.send(has_panicked);
-            mutate(&driver, |state, _| state.network.action_ended(proxy, id));
+            mutate_if_running(&driver, |state, _| state.network.action_ended(proxy, id));
         })?;
         self.actions.lock().push(ActionThread(thread, reported));
         Ok(self.driver.inspect(|state| {
             let armed = self.arm(state, trigger, None);
-            state.actions.insert((self.id, armed.id), start);
+            state.action_starters.insert((self.id, armed.id), start);
             armed
         }))
     }
@@ -187,13 +189,15 @@ impl Proxy {
         Armed { driver: self.driver.clone(), proxy: self.id, id }
     }
 
-    fn change(&self, how: impl Fn(&mut Conditions)) {
-        mutate(&self.driver, |state, now| state.network.change(self.id, now, how));
+    fn change_conditions(&self, how: impl Fn(&mut NetworkConditions)) {
+        mutate_if_running(&self.driver, |state, now| {
+            state.network.change_conditions(self.id, now, how)
+        });
     }
 }
 
 /// Changes the network. Does nothing if the server has ended, because it has no connections then.
-fn mutate(driver: &Driver, change: impl FnOnce(&mut DriverState, Instant)) {
+fn mutate_if_running(driver: &Driver, change: impl FnOnce(&mut DriverState, Instant)) {
     let _ = driver.mutate(|state, now| {
         change(state, now);
         Ok(())
@@ -203,15 +207,16 @@ fn mutate(driver: &Driver, change: impl FnOnce(&mut DriverState, Instant)) {
 impl Drop for Proxy {
     fn drop(&mut self) {
         let unused = self.driver.inspect(|state| {
-            state.sockets.iter_mut().for_each(|sockets| sockets.remove(self.id));
-            state.actions.retain(|(proxy, _), _| *proxy != self.id);
+            state.sockets.iter_mut().for_each(|sockets| sockets.close_proxy_listeners(self.id));
+            state.action_starters.retain(|(proxy, _), _| *proxy != self.id);
             state.network.faults(self.id).map(Faults::disarm_all).unwrap_or_default()
         });
         self.cut();
         let deadline = Instant::now() + ACTION_TIMEOUT;
         let mut failure = None;
         for ActionThread(thread, reported) in self.actions.get_mut().drain(..) {
-            // An action can own the last handle of its proxy.
+            // If an action owns the proxy, this drop runs on that action's thread. Do not wait for
+            // it.
             if thread.thread().id() == thread::current().id() {
                 continue;
             }
@@ -267,7 +272,7 @@ impl Armed {
     /// request has already arrived.
     pub fn disarm(&self) -> bool {
         self.driver.inspect(|state| {
-            state.actions.remove(&(self.proxy, self.id));
+            state.action_starters.remove(&(self.proxy, self.id));
             state.network.faults(self.proxy).is_some_and(|faults| faults.disarm(self.id))
         })
     }

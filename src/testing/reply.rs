@@ -1,4 +1,4 @@
-//! What a fault does to the reply of the request that it has hit.
+//! Rewrites or drops the reply to a request that a fault has hit.
 
 use crate::proto::code::Code;
 use crate::proto::frame::{begin_frame, end_frame};
@@ -17,12 +17,12 @@ pub(super) enum ReplyFault {
         count: usize,
         code: Code,
     },
-    /// The operation of each merged read, and the code that replaces its result.
+    /// For each merged read, its opcode and the error code to inject. `None` keeps the real result.
     FailReads(Vec<(OpCode, Option<Code>)>),
 }
 
 /// Returns the xid of a request or a reply, from a frame with its length prefix.
-pub(super) fn xid(frame: &[u8]) -> Option<i32> {
+pub(super) fn xid_of_frame(frame: &[u8]) -> Option<i32> {
     Reader::new(frame.get(4..)?).i32().ok()
 }
 
@@ -31,22 +31,23 @@ impl ReplyFault {
     pub(super) fn apply(&self, reply: Vec<u8>) -> Option<Vec<u8>> {
         let changed = match self {
             Self::Lose => return None,
-            &Self::FailTransaction { index, count, code } => with_results(&reply, |out, _| {
-                (0..index).for_each(|_| write_error(out, 0));
-                write_error(out, code.raw());
-                (index + 1..count).for_each(|_| write_error(out, Code::RuntimeInconsistency.raw()));
+            &Self::FailTransaction { index, count, code } => rewrite_results(&reply, |out, _| {
+                (0..index).for_each(|_| write_error_result(out, 0));
+                write_error_result(out, code.raw());
+                (index + 1..count)
+                    .for_each(|_| write_error_result(out, Code::RuntimeInconsistency.raw()));
                 Some(())
             }),
-            Self::FailReads(reads) => with_results(&reply, |out, body| {
+            Self::FailReads(reads) => rewrite_results(&reply, |out, body| {
                 let mut results = Results::new(body, reads.len()).ok()?;
                 for &(op, refusal) in reads {
                     let (err, result) = results.next(op).ok()?;
                     match refusal.map_or(err, Code::raw) {
                         0 => {
-                            write_header(out, op.raw(), 0);
+                            write_result_header(out, op.raw(), 0);
                             out.extend_from_slice(result);
                         }
-                        err => write_error(out, err),
+                        err => write_error_result(out, err),
                     }
                 }
                 Some(())
@@ -57,9 +58,9 @@ impl ReplyFault {
     }
 }
 
-/// Returns a reply with the xid and zxid of `reply`, and the results that `write` derives from the
-/// body of `reply`.
-fn with_results(
+/// Builds a multi reply with the xid and zxid of `reply`. `write` gets the body of `reply`, and
+/// writes the new results.
+fn rewrite_results(
     reply: &[u8],
     write: impl FnOnce(&mut Vec<u8>, &[u8]) -> Option<()>,
 ) -> Option<Vec<u8>> {
@@ -74,14 +75,14 @@ fn with_results(
     Some(out)
 }
 
-fn write_header(out: &mut Vec<u8>, op: i32, err: i32) {
+fn write_result_header(out: &mut Vec<u8>, op: i32, err: i32) {
     let mut w = Writer::new(out);
     w.i32(op);
     w.bool(false);
     w.i32(err);
 }
 
-fn write_error(out: &mut Vec<u8>, err: i32) {
-    write_header(out, -1, err);
+fn write_error_result(out: &mut Vec<u8>, err: i32) {
+    write_result_header(out, -1, err);
     Writer::new(out).i32(err);
 }

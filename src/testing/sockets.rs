@@ -1,4 +1,4 @@
-//! The listeners and connections, and the bytes between them and the [`Network`].
+//! Owns the listeners and streams, and moves bytes between them and the [`Network`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Write};
@@ -13,12 +13,13 @@ use super::link::{ProxyId, Route};
 use super::network::Network;
 
 /// A port of the loopback interface that the system chooses.
-pub(super) const FREE_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(super) const ANY_LOOPBACK_PORT: SocketAddr =
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 const WAKER: Token = Token(0);
-/// The number of reads or accepts on one socket in a row. The limit keeps a busy socket from
-/// starving the others.
-const MAX_BATCH: usize = 64;
+/// The maximum number of consecutive reads or accepts on one socket. The limit keeps a busy socket
+/// from starving the others.
+const MAX_CONSECUTIVE_READS: usize = 64;
 /// The backoff after `accept` has failed, as it does when the process has no descriptor left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -30,11 +31,11 @@ pub(super) struct Sockets {
     streams: BTreeMap<usize, TcpStream>,
     last_token: usize,
     /// The sockets that have not returned `WouldBlock` since their last event.
-    readable: BTreeSet<usize>,
+    readable_tokens: BTreeSet<usize>,
     retry_accept_at: Option<Instant>,
-    buffer: Vec<u8>,
+    read_buffer: Vec<u8>,
     /// Chooses where replies are split. `None` if splitting is off.
-    splits: Option<fastrand::Rng>,
+    split_rng: Option<fastrand::Rng>,
 }
 
 /// Listens on `address`, and returns the address with the port that the system chose.
@@ -47,17 +48,17 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr
 }
 
 impl Sockets {
-    pub(super) fn new(registry: &Registry, splits: Option<fastrand::Rng>) -> io::Result<Self> {
+    pub(super) fn new(registry: &Registry, split_rng: Option<fastrand::Rng>) -> io::Result<Self> {
         Ok(Self {
             registry: registry.try_clone()?,
             waker: Waker::new(registry, WAKER)?,
             listeners: BTreeMap::new(),
             streams: BTreeMap::new(),
             last_token: WAKER.0,
-            readable: BTreeSet::new(),
+            readable_tokens: BTreeSet::new(),
             retry_accept_at: None,
-            buffer: vec![0; 32 * 1024],
-            splits,
+            read_buffer: vec![0; 32 * 1024],
+            split_rng,
         })
     }
 
@@ -67,7 +68,11 @@ impl Sockets {
         }
     }
 
-    pub(super) fn add(&mut self, mut listener: TcpListener, route: Route) -> io::Result<()> {
+    pub(super) fn add_listener(
+        &mut self,
+        mut listener: TcpListener,
+        route: Route,
+    ) -> io::Result<()> {
         self.last_token += 1;
         self.registry.register(&mut listener, Token(self.last_token), Interest::READABLE)?;
         self.listeners.insert(self.last_token, (listener, route));
@@ -75,11 +80,11 @@ impl Sockets {
     }
 
     /// Closes the listeners of a proxy.
-    pub(super) fn remove(&mut self, proxy: ProxyId) {
+    pub(super) fn close_proxy_listeners(&mut self, proxy: ProxyId) {
         self.listeners.retain(|token, (listener, route)| {
             if route.proxy == Some(proxy) {
                 let _ = self.registry.deregister(listener);
-                self.readable.remove(token);
+                self.readable_tokens.remove(token);
             }
             route.proxy != Some(proxy)
         });
@@ -93,7 +98,7 @@ impl Sockets {
 
     pub(super) fn record_event(&mut self, event: &Event) {
         if event.is_readable() || event.is_read_closed() || event.is_error() {
-            self.readable.insert(event.token().0);
+            self.readable_tokens.insert(event.token().0);
         }
     }
 
@@ -101,22 +106,22 @@ impl Sockets {
     pub(super) fn deadline(&self, network: &Network, now: Instant) -> Option<Instant> {
         let is_ready =
             |token: &usize| self.listeners.contains_key(token) || network.wants_input(*token);
-        if self.readable.iter().any(is_ready) { Some(now) } else { self.retry_accept_at }
+        if self.readable_tokens.iter().any(is_ready) { Some(now) } else { self.retry_accept_at }
     }
 
     /// Accepts connections, and reads as much input as the network accepts.
     pub(super) fn read(&mut self, network: &mut Network, now: Instant) {
         if self.retry_accept_at.take_if(|time| *time <= now).is_some() {
-            self.readable.extend(self.listeners.keys());
+            self.readable_tokens.extend(self.listeners.keys());
         }
-        for token in std::mem::take(&mut self.readable) {
+        for token in std::mem::take(&mut self.readable_tokens) {
             let has_more = if self.listeners.contains_key(&token) {
-                (0..MAX_BATCH).all(|_| self.accept(token, network, now))
+                (0..MAX_CONSECUTIVE_READS).all(|_| self.accept(token, network, now))
             } else {
                 self.read_stream(token, network)
             };
             if has_more {
-                self.readable.insert(token);
+                self.readable_tokens.insert(token);
             }
         }
     }
@@ -148,20 +153,20 @@ impl Sockets {
     /// Reads from a connection, and returns whether there may be more.
     fn read_stream(&mut self, id: usize, network: &mut Network) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
-        for _ in 0..MAX_BATCH {
+        for _ in 0..MAX_CONSECUTIVE_READS {
             if !network.wants_input(id) {
                 break;
             }
-            let read = stream.read(&mut self.buffer);
+            let read = stream.read(&mut self.read_buffer);
             let now = Instant::now();
             match read {
                 Ok(len @ 1..) => {
-                    network.received(id, self.buffer.get(..len).unwrap_or_default(), now);
+                    network.push_input(id, self.read_buffer.get(..len).unwrap_or_default(), now);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 end => {
-                    network.input_ended(id, end.is_err(), now);
+                    network.end_input(id, end.is_err(), now);
                     return false;
                 }
             }
@@ -175,14 +180,14 @@ impl Sockets {
             let stream = self.streams.get_mut(&id)?;
             // Split only frames, because many clients read the answer to a four-letter word with a
             // single call.
-            let first = match &mut self.splits {
+            let first = match &mut self.split_rng {
                 Some(random) if are_frames && bytes.len() > 1 => random.usize(1..bytes.len()),
                 _ => 0,
             };
             write_pieces(stream, bytes, first).ok()
         });
         for id in finished {
-            self.readable.remove(&id);
+            self.readable_tokens.remove(&id);
             if let Some(mut stream) = self.streams.remove(&id) {
                 let _ = self.registry.deregister(&mut stream);
                 close_stream(stream);
@@ -198,8 +203,8 @@ fn close_stream(stream: TcpStream) {
     }
 }
 
-/// Writes the `first` bytes and then the rest, until the stream is full. Returns the number of
-/// bytes written.
+/// Writes `bytes` in two pieces, split at the offset `first`. Stops when the stream would block.
+/// Returns the number of bytes written.
 fn write_pieces(stream: &mut impl Write, bytes: &[u8], first: usize) -> io::Result<usize> {
     let mut sent = 0;
     while sent < bytes.len() {

@@ -18,9 +18,9 @@ pub(super) fn is_enabled() -> bool {
     log::log_enabled!(log::Level::Debug)
 }
 
-pub(super) fn request(member: usize, session: Option<i64>, frame: &[u8]) {
-    let operations = server::operations(frame);
-    let xid = reply::xid(frame).unwrap_or(0);
+pub(super) fn log_request(member: usize, session: Option<i64>, frame: &[u8]) {
+    let operations = server::opcodes_and_paths(frame);
+    let xid = reply::xid_of_frame(frame).unwrap_or(0);
     let is_heartbeat = |(op, path): &(i32, String)| {
         *op == OpCode::Ping.raw()
             || (*op == OpCode::Sync.raw() && path == super::fault::HEARTBEAT_PATH)
@@ -44,7 +44,7 @@ pub(super) fn request(member: usize, session: Option<i64>, frame: &[u8]) {
 }
 
 /// Logs a frame if it is an event or a refusal.
-pub(super) fn reply(session: i64, frame: &[u8]) -> Option<()> {
+pub(super) fn log_reply(session: i64, frame: &[u8]) -> Option<()> {
     let mut r = Reader::new(frame.get(4..)?);
     let header = ReplyHeader::decode(&mut r).ok()?;
     if header.xid == EVENT_XID {
@@ -58,7 +58,7 @@ pub(super) fn reply(session: i64, frame: &[u8]) -> Option<()> {
     Some(())
 }
 
-pub(super) fn transaction(transaction: &Transaction) {
+pub(super) fn log_transaction(transaction: &Transaction) {
     let mut text = String::new();
     for change in &transaction.changes {
         let _ = match change {
