@@ -17,17 +17,17 @@ const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOS
 /// The bytes that the server may allocate for each byte that it has received.
 const MAX_BYTES_PER_INPUT_BYTE: usize = 1024;
 
-/// Lets three clients send bytes, lose their connections and wait.
+/// Fuzzes the server with three clients, which send bytes, disconnect or let time pass.
 ///
-/// The first bytes select the release, the number of members and a size of reads. Two servers get
-/// the same bytes, one of them in reads of that size, and must have the same effects. A client's
-/// requests close no other connection. At the end the tree is consistent, and the journal restores
-/// it.
+/// The first bytes select the release, the number of members and a read size. Two servers get the
+/// same bytes: one gets them whole, the other in pieces of the read size. Both must have the same
+/// effects. A request must not close a connection of another session. At the end, the tree must be
+/// consistent, and replaying the journal must give the same tree.
 pub fn server(data: &[u8], allow: &dyn Fn(usize)) {
     let mut script = FuzzInput(data);
     let release = script.pick(&[Release::V3_9, Release::V3_8_0, Release::V3_4]);
     let members = script.pick(&[1, 3]);
-    let settings = Settings { release, members, journal: true, ..Settings::default() };
+    let settings = Settings { release, members, report_commits: true, ..Settings::default() };
     let start = Instant::now();
     let mut whole = ServerHarness::new(&settings, start, usize::MAX);
     let mut pieces = ServerHarness::new(&settings, start, script.pick(&[1, 3, 7, 20]));
@@ -36,7 +36,9 @@ pub fn server(data: &[u8], allow: &dyn Fn(usize)) {
     while !script.is_over() {
         let client = usize::from(script.byte()) % CLIENT_COUNT;
         let step = match script.byte() {
-            ..250 => ClientStep::Send(input::bytes(&mut script, whole.session(client).is_some())),
+            ..250 => {
+                ClientStep::Send(input::client_bytes(&mut script, whole.session(client).is_some()))
+            }
             250..253 => ClientStep::HangUp,
             _ => ClientStep::Wait(Duration::from_millis(100) * script.byte().into()),
         };
@@ -62,20 +64,31 @@ struct ServerHarness {
     now: Instant,
     read_size: usize,
     /// The last connection of each client.
-    clients: [Option<ConnectionId>; CLIENT_COUNT],
-    open: BTreeSet<ConnectionId>,
+    last_connections: [Option<ConnectionId>; CLIENT_COUNT],
+    open_connections: BTreeSet<ConnectionId>,
     journal: Vec<Vec<u8>>,
 }
 
 impl ServerHarness {
     fn new(settings: &Settings, now: Instant, read_size: usize) -> Self {
-        let ensemble = ensemble(settings, now);
-        let clients = [None; CLIENT_COUNT];
-        Self { ensemble, now, read_size, clients, open: BTreeSet::new(), journal: Vec::new() }
+        let ensemble = new_ensemble(settings, now);
+        let last_connections = [None; CLIENT_COUNT];
+        Self {
+            ensemble,
+            now,
+            read_size,
+            last_connections,
+            open_connections: BTreeSet::new(),
+            journal: Vec::new(),
+        }
     }
 
     fn connection(&self, client: usize) -> Option<ConnectionId> {
-        self.clients.get(client).copied().flatten().filter(|id| self.open.contains(id))
+        self.last_connections
+            .get(client)
+            .copied()
+            .flatten()
+            .filter(|id| self.open_connections.contains(id))
     }
 
     fn session(&self, client: usize) -> Option<i64> {
@@ -85,14 +98,14 @@ impl ServerHarness {
     fn connect(&mut self, client: usize) -> ConnectionId {
         let member = client % self.ensemble.settings().members + 1;
         let id = self.ensemble.accept(member, PEER, self.now);
-        self.open.insert(id);
-        if let Some(last) = self.clients.get_mut(client) {
+        self.open_connections.insert(id);
+        if let Some(last) = self.last_connections.get_mut(client) {
             *last = Some(id);
         }
         id
     }
 
-    /// Takes a step, and returns its effects.
+    /// Performs one step of a client, and returns the server's effects.
     fn perform(&mut self, client: usize, step: &ClientStep) -> Vec<Effect> {
         let id = self.connection(client).unwrap_or_else(|| self.connect(client));
         let session = self.session(client);
@@ -105,7 +118,7 @@ impl ServerHarness {
             }
             ClientStep::HangUp => {
                 self.ensemble.disconnected(id, self.now);
-                self.open.remove(&id);
+                self.open_connections.remove(&id);
             }
             ClientStep::Wait(time) => {
                 self.now += *time;
@@ -116,12 +129,12 @@ impl ServerHarness {
         for effect in &effects {
             match effect {
                 Effect::Send(to, frame) => {
-                    assert!(self.open.contains(to), "bytes for a closed connection");
+                    assert!(self.open_connections.contains(to), "bytes for a closed connection");
                     // Without a session, the bytes may be the answer to a four-letter word.
                     assert!(session.is_none() || is_frame(frame), "no frame: {frame:02x?}");
                 }
                 Effect::Close(closed) => {
-                    assert!(self.open.remove(closed), "a connection is closed twice");
+                    assert!(self.open_connections.remove(closed), "a connection is closed twice");
                     // Only a handshake that takes over a session, or an expiry, may close another
                     // connection.
                     let is_request = session.is_some() && matches!(step, ClientStep::Send(_));
@@ -147,7 +160,7 @@ impl ServerHarness {
         }
         let snapshot = self.ensemble.snapshot();
         for (snapshot, journal) in [(None, &*self.journal), (Some(&*snapshot), &[])] {
-            let mut again = ensemble(self.ensemble.settings(), self.now);
+            let mut again = new_ensemble(self.ensemble.settings(), self.now);
             assert_eq!(
                 again.restore(snapshot, journal.iter().map(Vec::as_slice), self.now),
                 Ok(())
@@ -158,7 +171,7 @@ impl ServerHarness {
 }
 
 #[allow(clippy::expect_used, reason = "a panic is how a fuzz target fails")]
-fn ensemble(settings: &Settings, now: Instant) -> Ensemble {
+fn new_ensemble(settings: &Settings, now: Instant) -> Ensemble {
     Ensemble::new(settings.clone(), now, 1_700_000_000_000).expect("valid settings")
 }
 

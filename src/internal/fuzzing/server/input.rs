@@ -1,5 +1,5 @@
-//! Creates the bytes of a client. Most requests are valid, so that the damaged requests reach a
-//! server with sessions, nodes and watches.
+//! Generates the bytes that a client sends. Most requests are valid, so that the damaged requests
+//! reach a server with sessions, nodes and watches.
 
 use super::super::script::FuzzInput;
 use crate::proto::frame::{begin_frame, end_frame};
@@ -17,7 +17,7 @@ enum Field {
     Bool,
     Scheme,
     /// The operations of a multi or a multiRead.
-    Parts(&'static [RequestLayout]),
+    MultiOperations(&'static [RequestLayout]),
 }
 
 use Field::*;
@@ -27,7 +27,7 @@ type RequestLayout = (i32, &'static [Field]);
 
 const CREATE_FIELDS: &[Field] = &[Path, Data, Acl, Flags];
 
-const WRITES: &[RequestLayout] = &[
+const WRITE_LAYOUTS: &[RequestLayout] = &[
     (1, CREATE_FIELDS),
     (15, CREATE_FIELDS),
     (19, CREATE_FIELDS),
@@ -37,21 +37,28 @@ const WRITES: &[RequestLayout] = &[
     (13, &[Path, Version]),
 ];
 
-const READS: &[RequestLayout] = &[(4, &[Path, Bool]), (8, &[Path, Bool])];
+const READ_LAYOUTS: &[RequestLayout] = &[(4, &[Path, Bool]), (8, &[Path, Bool])];
 
-const OTHER_REQUESTS: &[RequestLayout] = &[
+const OTHER_LAYOUTS: &[RequestLayout] = &[
     (3, &[Path, Bool]),
     (6, &[Path]),
     (7, &[Path, Acl, Version]),
     (9, &[Path]),
     (11, &[]),
     (12, &[Path, Bool]),
-    (14, &[Parts(WRITES)]),
-    (14, &[Parts(&[(1, CREATE_FIELDS), (14, &[Parts(READS)]), (4, &[Path, Bool])])]),
+    (14, &[MultiOperations(WRITE_LAYOUTS)]),
+    (
+        14,
+        &[MultiOperations(&[
+            (1, CREATE_FIELDS),
+            (14, &[MultiOperations(READ_LAYOUTS)]),
+            (4, &[Path, Bool]),
+        ])],
+    ),
     (16, &[Data, Data, Data, Long]),
     (17, &[Path, Flags]),
     (18, &[Path, Flags]),
-    (22, &[Parts(READS)]),
+    (22, &[MultiOperations(READ_LAYOUTS)]),
     (100, &[Flags, Scheme, Data]),
     (101, &[Long, Paths, Paths, Paths]),
     (102, &[Data]),
@@ -84,16 +91,22 @@ const FOUR_LETTER_WORDS: &[&[u8; 4]] = &[
 
 /// Returns a request, or a handshake if there is no session. The result may be damaged, or replaced
 /// by other bytes.
-pub(super) fn bytes(script: &mut FuzzInput<'_>, has_session: bool) -> Vec<u8> {
+pub(super) fn client_bytes(script: &mut FuzzInput<'_>, has_session: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let start = begin_frame(&mut out);
     let w = &mut Writer::new(&mut out);
     if has_session {
-        let layouts = script.pick(&[WRITES, WRITES, READS, OTHER_REQUESTS, OTHER_REQUESTS]);
+        let layouts = script.pick(&[
+            WRITE_LAYOUTS,
+            WRITE_LAYOUTS,
+            READ_LAYOUTS,
+            OTHER_LAYOUTS,
+            OTHER_LAYOUTS,
+        ]);
         let (opcode, fields) = script.pick(layouts);
         w.i32(script.byte().into());
         w.i32(opcode);
-        fields.iter().for_each(|it| field(*it, script, w));
+        fields.iter().for_each(|it| write_field(*it, script, w));
     } else {
         // The version of the protocol, the last zxid, the timeout, and a request for a new session.
         w.i32(0);
@@ -101,7 +114,7 @@ pub(super) fn bytes(script: &mut FuzzInput<'_>, has_session: bool) -> Vec<u8> {
         w.i32(script.pick(&[30_000, 0, i32::MAX]));
         w.i64(0);
         w.buffer(Some(&[0; 16]));
-        field(Bool, script, w);
+        write_field(Bool, script, w);
     }
     let damage = script.byte();
     let at = 4 + usize::from(script.byte()) % (out.len() - 4);
@@ -126,13 +139,13 @@ fn overwrite(out: &mut [u8], at: usize, bytes: &[u8]) {
     out.iter_mut().skip(at).zip(bytes).for_each(|(old, new)| *old = *new);
 }
 
-fn field(kind: Field, script: &mut FuzzInput<'_>, w: &mut Writer<'_>) {
+fn write_field(kind: Field, script: &mut FuzzInput<'_>, w: &mut Writer<'_>) {
     match kind {
         Path => w.string(script.pick(PATHS)),
         Paths => {
             let count = script.pick(&[0, 1, 2]);
             w.count(count);
-            (0..count).for_each(|_| field(Path, script, w));
+            (0..count).for_each(|_| write_field(Path, script, w));
         }
         Data => {
             let len = script.pick(&[Some(0), None, Some(1), Some(5)]);
@@ -153,19 +166,19 @@ fn field(kind: Field, script: &mut FuzzInput<'_>, w: &mut Writer<'_>) {
         Long => w.i64(script.pick(&[1, 5_000, 0, -1, (1 << 40) - 1, i64::MAX, i64::MIN])),
         Bool => w.bool(script.pick(&[true, false])),
         Scheme => w.string(script.pick(ACL_IDS).0),
-        Parts(layouts) => {
+        MultiOperations(layouts) => {
             for _ in 0..script.byte() % 4 {
                 let (opcode, fields) = script.pick(layouts);
-                part_header(opcode, w);
-                fields.iter().for_each(|it| field(*it, script, w));
+                write_multi_header(opcode, w);
+                fields.iter().for_each(|it| write_field(*it, script, w));
             }
-            part_header(-1, w);
+            write_multi_header(-1, w);
         }
     }
 }
 
-/// The opcode -1 ends the list.
-fn part_header(opcode: i32, w: &mut Writer<'_>) {
+/// Writes the header of one operation in a multi. The opcode -1 marks the end of the multi.
+fn write_multi_header(opcode: i32, w: &mut Writer<'_>) {
     w.i32(opcode);
     w.bool(opcode == -1);
     w.i32(-1);
