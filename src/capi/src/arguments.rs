@@ -1,8 +1,8 @@
 //! The arguments that C programs pass to a function, and the pointers for its results.
 //!
 //! Each type here has the layout of the plain C argument, so that the functions can use it in their
-//! signatures. This file reads and writes through the pointers; the other files do not have to. It
-//! relies on the contract of the C API: a pointer is null, or valid for the call.
+//! signatures. This file dereferences the pointers, so that the other files need not. It relies on
+//! the contract of the C API: a pointer is null, or valid for the call.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::marker::PhantomData;
@@ -20,13 +20,12 @@ impl<'a> StrPtr<'a> {
         Self(text, PhantomData)
     }
 
-    /// Returns `None` for a null pointer, and for a string that is not UTF-8, which no server
-    /// accepts.
+    /// Returns `None` if the pointer is null or the string is not UTF-8. Servers accept only UTF-8.
     pub(crate) fn get(self) -> Option<&'a str> {
         if self.0.is_null() {
             return None;
         }
-        // SAFETY: the text is valid for the call; see the module.
+        // SAFETY: the text is valid for the call; see the module's comment.
         unsafe { CStr::from_ptr(self.0) }.to_str().ok()
     }
 
@@ -40,7 +39,7 @@ impl<'a> StrPtr<'a> {
 #[repr(transparent)]
 pub(crate) struct InPtr<'a, T>(*const T, PhantomData<&'a T>);
 
-// The pointers can be copied, whatever they point to.
+// `Copy` is not derived, because the derive would require `T: Copy`.
 impl<T> Copy for InPtr<'_, T> {}
 impl<T> Clone for InPtr<'_, T> {
     fn clone(&self) -> Self {
@@ -61,7 +60,7 @@ impl<'a, T> InPtr<'a, T> {
     }
 
     pub(crate) fn get(self) -> Option<&'a T> {
-        // SAFETY: the value is valid for the call; see the module.
+        // SAFETY: the value is valid for the call; see the module's comment.
         unsafe { self.0.as_ref() }
     }
 
@@ -70,7 +69,7 @@ impl<'a, T> InPtr<'a, T> {
         match usize::try_from(len) {
             Ok(0) => Ok(&[]),
             Ok(len) if !self.0.is_null() => {
-                // SAFETY: the array is valid for the call; see the module.
+                // SAFETY: the array is valid for the call; see the module's comment.
                 Ok(unsafe { std::slice::from_raw_parts(self.0, len) })
             }
             _ => Err(ZBADARGUMENTS),
@@ -102,21 +101,21 @@ impl<T> OutPtr<T> {
 
     pub(crate) fn put(self, value: T) {
         if self.is_wanted() {
-            // SAFETY: the pointer is valid for the call; see the module.
+            // SAFETY: the pointer is valid for the call; see the module's comment.
             unsafe { self.0.write(value) };
         }
     }
 
-    /// Like [`put`](Self::put), for a value that must be allocated only if it is wanted, since it
-    /// would leak otherwise.
-    pub(crate) fn put_new(self, value: impl FnOnce() -> T) {
+    /// Like [`put`](Self::put), but calls `value` only if the pointer is not null. An allocated
+    /// result that the caller does not get would leak.
+    pub(crate) fn put_with(self, value: impl FnOnce() -> T) {
         if self.is_wanted() {
             self.put(value());
         }
     }
 
     /// Returns the pointer to the array element with this index. A null pointer stays null.
-    pub(crate) fn at(self, index: usize) -> Self {
+    pub(crate) fn element_at(self, index: usize) -> Self {
         if self.is_wanted() { Self(self.0.wrapping_add(index)) } else { self }
     }
 }
@@ -130,12 +129,12 @@ impl<T: Copy> OutPtr<T> {
 }
 
 impl OutPtr<u8> {
-    /// Stores as many bytes as fit into `len`, and returns their number.
+    /// Copies at most `len` bytes to the buffer, and returns how many it has copied.
     pub(crate) fn put_bytes(self, bytes: &[u8], len: c_int) -> c_int {
         let capacity = if self.is_wanted() { usize::try_from(len).unwrap_or(0) } else { 0 };
         let len = bytes.len().min(capacity);
         if len > 0 {
-            // SAFETY: the buffer has room for `len` bytes; see the module.
+            // SAFETY: the buffer has room for `len` bytes; see the module's comment.
             unsafe { self.0.copy_from_nonoverlapping(bytes.as_ptr(), len) };
         }
         c_int::try_from(len).unwrap_or(c_int::MAX)
@@ -145,7 +144,7 @@ impl OutPtr<u8> {
     pub(crate) fn put_text(self, text: &str, len: c_int) {
         if self.is_wanted() && len > 0 {
             let end = self.put_bytes(text.as_bytes(), len - 1);
-            // SAFETY: the buffer has room for `len` bytes, and `end` is less.
+            // SAFETY: the buffer has room for `len` bytes, and `end < len`.
             unsafe { self.0.add(end.unsigned_abs() as usize).write(0) };
         }
     }
@@ -175,7 +174,7 @@ pub(crate) fn errno() -> c_int {
     unsafe { *libc::__errno_location() }
 }
 
-/// Sets `errno`, which `zookeeper_init` uses to explain a null handle.
+/// Sets `errno`, which tells the caller why `zookeeper_init` has returned null.
 pub(crate) fn set_errno(code: c_int) {
     // SAFETY: the function returns the address of the calling thread's `errno`.
     unsafe { *libc::__errno_location() = code };

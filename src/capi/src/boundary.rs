@@ -18,14 +18,14 @@ unsafe extern "C-unwind" {
 
 const PTHREAD_CANCEL_DISABLE: c_int = 1;
 
-/// Runs a function that returns an error code, unless the thread has been cancelled. A thread that
-/// does nothing but such calls has no other cancellation point.
+/// Acts on a pending thread cancellation, then runs `run` and returns its error code. Without this
+/// cancellation point, a thread that only calls this library could never be cancelled.
 ///
 /// The caller must own nothing that has a destructor, since its frame may be unwound.
 pub(crate) fn guard(run: impl FnOnce() -> Result) -> c_int {
     let run = ManuallyDrop::new(run);
-    // SAFETY: a forced unwinding may leave frames without destructors, such as this frame and all
-    // frames up to the C caller.
+    // SAFETY: a forced unwind may pass through frames that have no destructors. No frame from here
+    // up to the C caller has a destructor.
     unsafe { pthread_testcancel() };
     guard_without_cancel(ManuallyDrop::into_inner(run))
 }
@@ -39,8 +39,8 @@ pub(crate) fn guard_without_cancel(run: impl FnOnce() -> Result) -> c_int {
 /// Runs a function with cancellation disabled. Returns `fallback` if the function panics, which
 /// would be a bug in this library.
 ///
-/// Leaves `errno` as it is: the locks of a call that succeeds may set it, and some programs check
-/// it after every call.
+/// Preserves `errno`. Taking a lock may set `errno` even in a successful call, and some programs
+/// check `errno` after every call.
 pub(crate) fn guard_or<T>(fallback: T, run: impl FnOnce() -> T) -> T {
     let errno = errno();
     let mut state = PTHREAD_CANCEL_DISABLE;

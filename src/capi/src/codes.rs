@@ -19,8 +19,8 @@ pub(crate) const ZAUTHFAILED: c_int = -115;
 pub(crate) const ZCLOSING: c_int = -116;
 pub(crate) const ZNOWATCHER: c_int = -121;
 
-/// The states of a handle. Before the first attempt, Apache's library reports 999, and 0 between
-/// attempts.
+/// The states of a handle. Apache's library also reports 999 before its first connection attempt,
+/// and 0 between attempts.
 pub(crate) const CLOSED: c_int = 0;
 pub(crate) const CONNECTING: c_int = 1;
 pub(crate) const CONNECTED: c_int = 3;
@@ -39,7 +39,7 @@ pub(crate) fn from_error(error: &Error) -> c_int {
         Error::Closed { .. } => ZCLOSING,
         Error::Forked { .. } | Error::Start { .. } => ZINVALIDSTATE,
         Error::ConnectionLoss { .. } | Error::Connect { .. } => ZCONNECTIONLOSS,
-        // Nothing was sent for lack of a connection.
+        // The call timed out while it waited for a connection.
         Error::Timeout { sent: false, .. } => ZCONNECTIONLOSS,
         Error::Timeout { .. } | Error::Recipe { why: RecipeError::TimedOut { .. }, .. } => {
             ZOPERATIONTIMEOUT
@@ -53,7 +53,7 @@ pub(crate) fn from_error(error: &Error) -> c_int {
     }
 }
 
-/// Returns the number of a state in the C API, or `None` if the C API does not have it.
+/// Returns the C constant for a session state, or `None` for states that the C API lacks.
 pub(crate) fn from_state(state: SessionState) -> Option<c_int> {
     match state {
         SessionState::Connected => Some(CONNECTED),
@@ -65,7 +65,7 @@ pub(crate) fn from_state(state: SessionState) -> Option<c_int> {
     }
 }
 
-/// Returns the number of a node's event, or `None` for the events that this client adds.
+/// Returns the C event type of a node event, or `None` for any other kind of event.
 pub(crate) fn from_event(kind: EventKind) -> Option<c_int> {
     match kind {
         EventKind::Created => Some(1),

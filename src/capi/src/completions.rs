@@ -32,122 +32,122 @@ pub(crate) type AclFn =
 /// A completion callback, with its context pointer.
 #[derive(Clone, Copy)]
 pub(crate) struct Completion<F> {
-    call: Option<F>,
-    data: UserContext,
+    callback: Option<F>,
+    context: UserContext,
 }
 
 impl<F> Completion<F> {
-    pub(crate) fn new(call: Option<F>, data: UserContext) -> Self {
-        Self { call, data }
+    pub(crate) fn new(callback: Option<F>, context: UserContext) -> Self {
+        Self { callback, context }
     }
 }
 
-// SAFETY, for all calls below: the caller guarantees a function of this type that can run on the
-// event thread. The pointers are null, or valid until it returns.
+// SAFETY, for all calls below: the caller guarantees that the callback has this type and can run on
+// the event thread. Each pointer is null, or valid until the callback returns.
 
 impl Completion<VoidFn> {
     pub(crate) fn run<T>(self, result: Result<T>) {
-        if let Some(call) = self.call {
-            unsafe { call(result.err().unwrap_or(ZOK), self.data) };
+        if let Some(call) = self.callback {
+            unsafe { call(result.err().unwrap_or(ZOK), self.context) };
         }
     }
 }
 
 impl Completion<StatFn> {
     pub(crate) fn run(self, result: Result<Stat>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         match result.map(records::Stat::from) {
-            Ok(stat) => unsafe { call(ZOK, &stat, self.data) },
-            Err(code) => unsafe { call(code, ptr::null(), self.data) },
+            Ok(stat) => unsafe { call(ZOK, &stat, self.context) },
+            Err(code) => unsafe { call(code, ptr::null(), self.context) },
         }
     }
 }
 
 impl Completion<DataFn> {
     pub(crate) fn run(self, result: Result<(Option<Vec<u8>>, Stat)>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         let (data, stat) = match result {
             Ok((data, stat)) => (data, records::Stat::from(stat)),
-            Err(code) => return unsafe { call(code, ptr::null(), 0, ptr::null(), self.data) },
+            Err(code) => return unsafe { call(code, ptr::null(), 0, ptr::null(), self.context) },
         };
         let Some(mut data) = data else {
-            return unsafe { call(ZOK, ptr::null(), -1, &stat, self.data) };
+            return unsafe { call(ZOK, ptr::null(), -1, &stat, self.context) };
         };
         let len = c_int::try_from(data.len()).unwrap_or(c_int::MAX);
         // Many programs print the data as a string, although the API does not promise a null
         // terminator.
         data.reserve_exact(1);
         data.push(0);
-        unsafe { call(ZOK, data.as_ptr(), len, &stat, self.data) };
+        unsafe { call(ZOK, data.as_ptr(), len, &stat, self.context) };
     }
 }
 
 impl Completion<StringFn> {
     pub(crate) fn run(self, result: Result<String>) {
-        let Some(call) = self.call else { return };
-        match result.map(text) {
-            Ok(text) => unsafe { call(ZOK, text.as_ptr(), self.data) },
-            Err(code) => unsafe { call(code, ptr::null(), self.data) },
+        let Some(call) = self.callback else { return };
+        match result.map(to_c_string) {
+            Ok(text) => unsafe { call(ZOK, text.as_ptr(), self.context) },
+            Err(code) => unsafe { call(code, ptr::null(), self.context) },
         }
     }
 }
 
 impl Completion<StringStatFn> {
     pub(crate) fn run(self, result: Result<(String, Option<Stat>)>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         match result {
             Ok((path, stat)) => {
-                let path = text(path);
+                let path = to_c_string(path);
                 let stat = stat.map(records::Stat::from);
                 let stat = stat.as_ref().map_or(ptr::null(), ptr::from_ref);
-                unsafe { call(ZOK, path.as_ptr(), stat, self.data) };
+                unsafe { call(ZOK, path.as_ptr(), stat, self.context) };
             }
-            Err(code) => unsafe { call(code, ptr::null(), ptr::null(), self.data) },
+            Err(code) => unsafe { call(code, ptr::null(), ptr::null(), self.context) },
         }
     }
 }
 
 impl Completion<StringsFn> {
     pub(crate) fn run(self, result: Result<ChildNames>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         match result {
             Ok(names) => unsafe {
-                call(ZOK, &*OwnedRecord(String_vector::from(&names)), self.data)
+                call(ZOK, &*OwnedRecord(String_vector::from(&names)), self.context)
             },
-            Err(code) => unsafe { call(code, ptr::null(), self.data) },
+            Err(code) => unsafe { call(code, ptr::null(), self.context) },
         }
     }
 }
 
 impl Completion<StringsStatFn> {
     pub(crate) fn run(self, result: Result<(ChildNames, Stat)>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         match result {
             Ok((names, stat)) => {
                 let names = OwnedRecord(String_vector::from(&names));
                 let stat = records::Stat::from(stat);
-                unsafe { call(ZOK, &*names, &stat, self.data) };
+                unsafe { call(ZOK, &*names, &stat, self.context) };
             }
-            Err(code) => unsafe { call(code, ptr::null(), ptr::null(), self.data) },
+            Err(code) => unsafe { call(code, ptr::null(), ptr::null(), self.context) },
         }
     }
 }
 
 impl Completion<AclFn> {
     pub(crate) fn run(self, result: Result<(Vec<Acl>, Stat)>) {
-        let Some(call) = self.call else { return };
+        let Some(call) = self.callback else { return };
         match result {
             Ok((acl, stat)) => {
                 let mut acl = OwnedRecord(ACL_vector::from(&*acl));
                 let mut stat = records::Stat::from(stat);
-                unsafe { call(ZOK, &mut *acl, &mut stat, self.data) };
+                unsafe { call(ZOK, &mut *acl, &mut stat, self.context) };
             }
-            Err(code) => unsafe { call(code, ptr::null_mut(), ptr::null_mut(), self.data) },
+            Err(code) => unsafe { call(code, ptr::null_mut(), ptr::null_mut(), self.context) },
         }
     }
 }
 
 /// Converts a path to a C string. A path has no null character.
-fn text(text: String) -> CString {
+fn to_c_string(text: String) -> CString {
     CString::new(text).unwrap_or_default()
 }

@@ -3,13 +3,13 @@
 
 use std::ffi::c_int;
 
-macro_rules! numbers {
+macro_rules! export_constants {
     ($($name:ident = $value:expr,)*) => {
         $(#[unsafe(no_mangle)] static $name: c_int = $value;)*
     };
 }
 
-numbers! {
+export_constants! {
     ZOO_PERM_READ = 1,
     ZOO_PERM_WRITE = 2,
     ZOO_PERM_CREATE = 4,

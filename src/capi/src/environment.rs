@@ -1,19 +1,18 @@
-//! The library's version, and the lines that describe the program's environment, which
-//! `zookeeper_init` logs first.
+//! The library's version, and the description of the environment that `zookeeper_init` logs first.
 
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
 
-/// Returns the release of Apache's library whose API this library implements. Programs compare it
-/// with the `ZOO_VERSION` of their header.
+/// Returns the version of Apache's C API that this library implements. Programs compare it with the
+/// `ZOO_VERSION` of their header.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_version_str() -> *const c_char {
     c"3.9.5".as_ptr()
 }
 
-pub(crate) fn lines() -> Vec<String> {
+pub(crate) fn description_lines() -> Vec<String> {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| "<NA>".into());
-    let system = system();
+    let system = uname_fields();
     let [system_name, host, release, version] = system;
     let directory = std::env::current_dir().map(|path| path.display().to_string());
     [
@@ -30,8 +29,8 @@ pub(crate) fn lines() -> Vec<String> {
     .into()
 }
 
-/// Returns the names of the system and the machine, and the system's release and version.
-fn system() -> [String; 4] {
+/// Returns the OS name, host name, OS release and OS version, from `uname`.
+fn uname_fields() -> [String; 4] {
     let mut names = MaybeUninit::<libc::utsname>::zeroed();
     // SAFETY: `uname` writes NUL-terminated strings. If it fails, the zeroed fields are empty
     // strings.

@@ -1,4 +1,4 @@
-//! What a `zhandle_t` stands for: a client, and what the C API adds to it.
+//! The object behind a `zhandle_t`: a client, and the extra state that the C API needs.
 
 mod order;
 
@@ -18,7 +18,7 @@ use crate::codes::{self, ZBADARGUMENTS, ZINVALIDSTATE, ZSESSIONEXPIRED};
 use crate::completions::Result;
 use crate::handle_table::{self, HandleTable, RawHandle};
 use crate::log_lines::{self, ERROR, INFO, LogFn};
-use crate::session_id::SessionId;
+use crate::session_id::SharedClientId;
 use crate::watchers::{Watcher, WatcherTable};
 
 /// The handles of the process.
@@ -30,8 +30,9 @@ impl RawHandle {
         if self == Self::NONE { None } else { Handle::find(self.handle_id()) }
     }
 
-    /// Returns the handle that a call is made with.
-    pub(crate) fn open(self) -> Result<Arc<Handle>> {
+    /// Like [`find`](Self::find), but fails with `ZBADARGUMENTS` for a null pointer, and with
+    /// `ZINVALIDSTATE` for a closed or unknown handle.
+    pub(crate) fn resolve(self) -> Result<Arc<Handle>> {
         let unknown = if self == Self::NONE { ZBADARGUMENTS } else { ZINVALIDSTATE };
         self.find().ok_or(unknown)
     }
@@ -41,30 +42,30 @@ pub(crate) struct Handle {
     handle_id: usize,
     /// `None` if the client could not be started.
     client: OnceLock<Option<Client>>,
-    /// The watcher of the session, which also gets the events of watches that are set by a flag.
+    /// The session watcher. It also gets the node events of calls whose `watch` flag is not 0.
     pub(crate) session_watcher: Mutex<Watcher>,
     pub(crate) watchers: WatcherTable,
-    /// The locks that the handle holds, by their fences.
+    /// The locks that the handle holds, by fencing token.
     pub(crate) locks: Mutex<HashMap<i64, LockGuard>>,
-    pub(crate) log: Mutex<Option<LogFn>>,
-    pub(crate) session_id: SessionId,
+    pub(crate) log_callback: Mutex<Option<LogFn>>,
+    pub(crate) session_id: SharedClientId,
     /// The session timeout that the caller has requested.
-    pub(crate) requested_timeout: c_int,
+    pub(crate) requested_timeout_ms: c_int,
     is_closing: AtomicBool,
-    /// The state in which the session has ended, or 0.
+    /// `EXPIRED` or `AUTH_FAILED` once the session has ended that way, and 0 until then.
     end_state: AtomicI32,
-    order: CallbackOrder,
+    callback_order: CallbackOrder,
     /// The reference count of the table entry: one for the caller until it closes the handle, and
     /// one for the event thread until its last callback.
-    references: AtomicU8,
+    reference_count: AtomicU8,
 }
 
 impl Handle {
     pub(crate) fn new(
         watcher: Watcher,
         log: Option<LogFn>,
-        session_id: SessionId,
-        requested_timeout: c_int,
+        session_id: SharedClientId,
+        requested_timeout_ms: c_int,
     ) -> Arc<Self> {
         let handle_id = handle_table::next_id();
         let handle = Arc::new(Self {
@@ -73,15 +74,15 @@ impl Handle {
             session_watcher: Mutex::new(watcher),
             watchers: WatcherTable::default(),
             locks: Mutex::default(),
-            log: Mutex::new(log),
+            log_callback: Mutex::new(log),
             session_id,
-            requested_timeout,
+            requested_timeout_ms,
             is_closing: AtomicBool::new(false),
             end_state: AtomicI32::new(0),
-            order: CallbackOrder::default(),
-            references: AtomicU8::new(2),
+            callback_order: CallbackOrder::default(),
+            reference_count: AtomicU8::new(2),
         });
-        forget_handles_after_fork();
+        register_fork_handler();
         HANDLES.insert(handle_id, handle.clone());
         handle
     }
@@ -94,11 +95,11 @@ impl Handle {
         self.handle_id
     }
 
-    pub(crate) fn zh(&self) -> RawHandle {
+    pub(crate) fn raw_handle(&self) -> RawHandle {
         RawHandle::new(self.handle_id)
     }
 
-    /// Starts the client. A callback that needs the client before `start` has returned blocks here.
+    /// Starts the client. If a callback needs the client earlier, it blocks until `start` returns.
     pub(crate) fn start(&self, start: impl FnOnce() -> Option<Client>) -> Option<&Client> {
         self.client.get_or_init(start).as_ref()
     }
@@ -107,24 +108,24 @@ impl Handle {
         self.start(|| None).ok_or(ZINVALIDSTATE)
     }
 
-    /// Returns the client for a call, if the session has not ended.
-    pub(crate) fn usable(&self) -> Result<&Client> {
+    /// Returns the client, or `ZINVALIDSTATE` if the session has ended.
+    pub(crate) fn usable_client(&self) -> Result<&Client> {
         if self.state() < 0 { Err(ZINVALIDSTATE) } else { self.client() }
     }
 
     /// Returns the address of the server, if there is a connection.
-    pub(crate) fn address(&self) -> Option<SocketAddr> {
+    pub(crate) fn server_address(&self) -> Option<SocketAddr> {
         self.client().ok()?.connected_address()
     }
 
     /// Returns the server's address as a string, which is empty without a connection.
-    pub(crate) fn server(&self) -> String {
-        self.address().map(|address| address.to_string()).unwrap_or_default()
+    pub(crate) fn server_address_text(&self) -> String {
+        self.server_address().map(|address| address.to_string()).unwrap_or_default()
     }
 
     /// Performs an operation and waits for its reply.
     pub(crate) fn call<O: Operation>(&self, op: O) -> Result<O::Reply> {
-        self.call_raw(op)?.map_err(|error| self.code(&error))
+        self.call_raw(op)?.map_err(|error| self.error_code(&error))
     }
 
     /// Like [`call`](Self::call), but does not convert the client's error. The outer error means
@@ -133,16 +134,16 @@ impl Handle {
         &self,
         op: O,
     ) -> Result<zookeeper_blocking::Result<O::Reply>> {
-        match self.usable() {
+        match self.usable_client() {
             Ok(client) => Ok(client.call(op)),
-            Err(_) => Err(self.code_after_end(op)),
+            Err(_) => Err(self.error_code_after_session_end(op)),
         }
     }
 
-    /// Returns the error code for a call after the session has ended. Invalid arguments take
-    /// precedence.
+    /// Returns the error code for a call on an ended session: `ZBADARGUMENTS` if the arguments are
+    /// invalid, otherwise `ZINVALIDSTATE`.
     #[cold]
-    fn code_after_end(&self, op: impl Operation) -> c_int {
+    fn error_code_after_session_end(&self, op: impl Operation) -> c_int {
         // The client only validates the arguments. It no longer sends requests.
         match self.client().map(|client| client.submit(op)) {
             Ok(Err(Error::Invalid { .. })) => ZBADARGUMENTS,
@@ -157,7 +158,7 @@ impl Handle {
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Result {
         let handle = self.clone();
-        self.submit_raw(op, move |reply| done(reply.map_err(|error| handle.code(&error))))
+        self.submit_raw(op, move |reply| done(reply.map_err(|error| handle.error_code(&error))))
     }
 
     /// Like [`submit`](Self::submit), but does not convert the client's error.
@@ -174,16 +175,18 @@ impl Handle {
                 Err(Error::ConnectionLoss { sent: true, .. } | Error::AuthFailed { sent: true, .. })
             );
             if is_lost {
-                handle.defer(Box::new(move || done(reply)));
+                handle.defer_completion(Box::new(move || done(reply)));
             } else {
                 done(reply);
             }
         };
-        let Ok(client) = self.usable() else { return Err(self.code_after_end(op)) };
-        client.submit_with(op, finish).map_err(|error| self.code(&error))
+        let Ok(client) = self.usable_client() else {
+            return Err(self.error_code_after_session_end(op));
+        };
+        client.submit_with(op, finish).map_err(|error| self.error_code(&error))
     }
 
-    pub(crate) fn code(&self, error: &Error) -> c_int {
+    pub(crate) fn error_code(&self, error: &Error) -> c_int {
         match error {
             Error::Closed { .. } if self.state() == codes::EXPIRED => ZSESSIONEXPIRED,
             error => codes::from_error(error),
@@ -202,10 +205,10 @@ impl Handle {
         }
     }
 
-    /// Handles a state of the client, on the event thread.
+    /// Handles a change of the client's state, on the event thread.
     pub(crate) fn on_state(self: &Arc<Self>, state: SessionState) {
         self.flush_batch();
-        let Some(code) = codes::from_state(state) else { return self.run_deferred() };
+        let Some(code) = codes::from_state(state) else { return self.run_deferred_completions() };
         if code < 0 {
             self.end_state.store(code, SeqCst);
         }
@@ -222,17 +225,18 @@ impl Handle {
     /// Runs the callbacks that are still pending when the event thread ends.
     pub(crate) fn on_last_callback(&self) {
         self.flush_batch();
-        self.run_deferred();
-        self.release();
+        self.run_deferred_completions();
+        self.release_reference();
     }
 
-    /// Logs the lines that scripts look for. The client logs its own message too.
+    /// Logs a new state in the words of Apache's library, because scripts search logs for them. The
+    /// client logs its own message too.
     fn log_state(&self, state: SessionState) {
         let Ok(client) = self.client() else { return };
         let session = client.session_id();
         let (level, line) = match state {
             SessionState::Connected | SessionState::ReadOnly => {
-                let server = self.server();
+                let server = self.server_address_text();
                 let ms = client.session_timeout().as_millis();
                 let line = format!(
                     "session establishment complete on server {server}, sessionId=0x{session:x}, \
@@ -243,36 +247,35 @@ impl Handle {
             SessionState::Expired => (ERROR, format!("sessionId=0x{session:x} has expired.")),
             _ => return,
         };
-        log_lines::write(*self.log.lock(), level, "check_events", &line);
+        log_lines::write(*self.log_callback.lock(), level, "check_events", &line);
     }
 
-    /// Begins to close the handle. Returns false if another call has done so.
+    /// Begins to close the handle. Returns false if the handle is already closing.
     pub(crate) fn begin_close(&self) -> bool {
         !self.is_closing.swap(true, SeqCst)
     }
 
     /// Releases one reference. The handle stays in the table until the caller has closed it and the
-    /// last callback, which may still use it, has returned.
-    pub(crate) fn release(&self) {
-        if self.references.fetch_sub(1, SeqCst) == 1 {
+    /// last callback has returned, because callbacks may still use the handle.
+    pub(crate) fn release_reference(&self) {
+        if self.reference_count.fetch_sub(1, SeqCst) == 1 {
             HANDLES.remove(self.handle_id);
         }
     }
 }
 
 /// Makes each forked child start without handles.
-fn forget_handles_after_fork() {
-    // Not a `Once`: a child that is forked while it runs would wait for it for ever. Registering
-    // the function twice does no harm.
+fn register_fork_handler() {
+    // Not a `Once`: if the process forks while a `Once` runs, the child waits for it for ever.
+    // Registering the function twice does no harm.
     static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
-    extern "C" fn forget() {
-        HANDLES.forget();
+    extern "C" fn abandon_handles() {
+        HANDLES.abandon();
     }
     if !IS_REGISTERED.load(Ordering::Acquire) {
         // SAFETY: the function only stores a null pointer. If the registration fails for lack of
-        // memory, children of this process find their parent's handles, which then refuse every
-        // call.
-        unsafe { libc::pthread_atfork(None, None, Some(forget)) };
+        // memory, a forked child keeps its parent's handles, and they refuse every call.
+        unsafe { libc::pthread_atfork(None, None, Some(abandon_handles)) };
         IS_REGISTERED.store(true, Ordering::Release);
     }
 }

@@ -4,8 +4,8 @@
 //! reused. So a handle that is used after its close is reported as unknown, instead of causing a
 //! use after free.
 //!
-//! A forked child starts with an empty table. Its parent's handles are unknown there, and it takes
-//! no lock to find that out: another thread of the parent may have held it during the fork.
+//! A forked child starts with an empty table. The child never takes the lock of its parent's table,
+//! because another thread may have held that lock during the fork.
 
 use std::collections::HashMap;
 use std::ptr;
@@ -17,10 +17,10 @@ use parking_lot::RwLock;
 /// The C caller's `zhandle_t *`: a handle id, or a null pointer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(transparent)]
-pub(crate) struct RawHandle(*mut Opaque);
+pub(crate) struct RawHandle(*mut OpaqueHandle);
 
 /// The type that a `zhandle_t *` appears to point to.
-pub(crate) enum Opaque {}
+pub(crate) enum OpaqueHandle {}
 
 impl RawHandle {
     pub(crate) const NONE: Self = Self(ptr::null_mut());
@@ -38,11 +38,11 @@ static NEXT_ID: AtomicUsize = AtomicUsize::new(1);
 
 /// Returns the id for a new handle.
 pub(crate) fn next_id() -> usize {
-    // Programs may expect the alignment of a pointer.
+    // Make the id a multiple of 16, because programs may expect an aligned pointer.
     NEXT_ID.fetch_add(1, Ordering::Relaxed) << 4
 }
 
-/// The entries by handle id. The pointer is null until the first entry, and in a forked child.
+/// The entries by handle id. The pointer is null before the first insert, and after a fork.
 pub(crate) struct HandleTable<T>(AtomicPtr<Table<T>>);
 
 type Table<T> = RwLock<HashMap<usize, Arc<T>>>;
@@ -53,7 +53,7 @@ impl<T: Send + Sync> HandleTable<T> {
     }
 
     /// Abandons the table without taking its lock.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn abandon(&self) {
         self.0.store(ptr::null_mut(), Ordering::Release);
     }
 

@@ -20,7 +20,7 @@ use crate::handle_table::RawHandle;
 use crate::log_lines::{self, INFO, LogFn, Logger};
 use crate::sasl::SaslParams;
 use crate::servers::{self, HostListError};
-use crate::session_id::{ClientId, SessionId};
+use crate::session_id::{ClientId, SharedClientId};
 use crate::threads;
 use crate::watchers::{Watcher, WatcherFn};
 
@@ -65,7 +65,7 @@ extern "C" fn zookeeper_init2(
     zookeeper_init_sasl(host, watcher, timeout_ms, session, context, flags, log, no_sasl)
 }
 
-/// Logs in on each connection, unless `sasl` is null.
+/// Opens a handle. If `sasl` is not null, the handle logs in with SASL on each connection.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init_sasl(
     host: StrPtr<'_>,
@@ -81,9 +81,9 @@ extern "C" fn zookeeper_init_sasl(
     InitArguments { host, watcher, timeout_ms, session, flags, log, tls: None, sasl }.open()
 }
 
-/// `files` names the CA, the client's certificates, its key and the key's password, with commas
-/// between them. The passwords of a trust store and of a key in a store may follow, which Apache's
-/// library ignores.
+/// Opens a handle that uses TLS. `files` is a comma-separated list: the CA file, the client's
+/// certificates, its key, and the key's password. Two more entries may follow: the trust store's
+/// password, and the password of a key inside a key store. Apache's library ignores those two.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_init_ssl(
     host: StrPtr<'_>,
@@ -116,7 +116,7 @@ extern "C" fn zookeeper_init_ssl(
 }
 
 impl InitArguments<'_> {
-    /// Returns a null handle after an error, which `errno` explains.
+    /// Opens the handle. On an error, sets `errno` and returns a null handle.
     fn open(self) -> RawHandle {
         let opened = guard_or(Err(libc::ENOMEM), || self.try_open());
         opened.unwrap_or_else(|errno| {
@@ -126,13 +126,14 @@ impl InitArguments<'_> {
     }
 
     fn try_open(self) -> Result<RawHandle, c_int> {
-        static LOGGER: Logger =
-            Logger { callback_of: |handle_id| *Handle::find(handle_id)?.log.lock() };
-        log_lines::start(&LOGGER);
+        static LOGGER: Logger = Logger {
+            log_callback_of_handle: |handle_id| *Handle::find(handle_id)?.log_callback.lock(),
+        };
+        log_lines::install(&LOGGER);
         let host = self.host.get().filter(|host| !host.is_empty()).ok_or(libc::EINVAL)?;
         self.log_start(host);
         let (list, chroot) = host.split_at(host.find('/').unwrap_or(host.len()));
-        let list = servers::hosts(list, self.log).map_err(|why| match why {
+        let list = servers::parse_hosts(list, self.log).map_err(|why| match why {
             HostListError::Invalid => libc::EINVAL,
             HostListError::Unresolvable => libc::ENOENT,
         })?;
@@ -141,7 +142,7 @@ impl InitArguments<'_> {
             error.errno
         })?;
         let session = self.session.get().copied().unwrap_or_default();
-        let id = SessionId::new(session);
+        let id = SharedClientId::new(session);
         let handle = Handle::new(self.watcher, self.log, id, self.timeout_ms);
         let mut builder = self.builder(&format!("{list}{chroot}"), session, &handle);
         if let Some(sasl) = sasl {
@@ -156,10 +157,10 @@ impl InitArguments<'_> {
         };
         if handle.start(start).is_none() {
             // The caller never gets the handle, so it will not close it.
-            handle.release();
+            handle.release_reference();
             return Err(libc::EINVAL);
         }
-        Ok(handle.zh())
+        Ok(handle.raw_handle())
     }
 
     fn builder(&self, host: &str, session: ClientId, handle: &Arc<Handle>) -> ClientBuilder {
@@ -169,13 +170,13 @@ impl InitArguments<'_> {
             .name(&handle.handle_id().to_string())
             .stack_size(threads::default_stack_size())
             .session_timeout(timeout)
-            // Much longer than the client takes to leave a server that does not answer at all.
+            // This timeout is much longer than the client needs to detect a silent server.
             .call_timeout(timeout.max(Duration::from_secs(30)))
             .expiry_policy(ExpiryPolicy::Close)
             .when_disconnected(WhenDisconnected::TryNow)
             .read_only(self.flags & FLAG_READ_ONLY != 0)
             .shuffle(!DETERMINISTIC_ORDER.load(Relaxed))
-            // Apache's library has no limits, and an asynchronous call never waits there.
+            // Apache's library has no limits, and its asynchronous calls never block.
             .max_in_flight(usize::MAX)
             .max_unsent_bytes(usize::MAX)
             .max_request(i32::MAX as usize)
@@ -192,7 +193,7 @@ impl InitArguments<'_> {
 
     fn log_start(&self, host: &str) {
         if self.flags & FLAG_NO_LOG_ENVIRONMENT == 0 && log_lines::is_enabled(INFO) {
-            for line in environment::lines() {
+            for line in environment::description_lines() {
                 log_lines::write(self.log, INFO, "log_env", &line);
             }
         }
@@ -221,24 +222,29 @@ impl Drop for LastCallbackGuard {
     }
 }
 
-/// Closes the session and the handle. Returns after the last callback, except inside a callback.
+/// Closes the session and the handle. Waits until the last callback has returned, unless it is
+/// called from a callback.
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_close(zh: RawHandle) -> c_int {
     guard_without_cancel(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         if !handle.begin_close() {
             return Err(ZINVALIDSTATE);
         }
         let client = handle.client()?;
         let session = client.session_id();
-        let line = format!("Closing zookeeper sessionId=0x{session:x} to {}", handle.server());
-        log_lines::write(*handle.log.lock(), INFO, "zookeeper_close", &line);
+        let line = format!(
+            "Closing zookeeper sessionId=0x{session:x} to {}",
+            handle.server_address_text()
+        );
+        log_lines::write(*handle.log_callback.lock(), INFO, "zookeeper_close", &line);
         let timeout = close_timeout(client.state(), client.in_flight());
         if client.close_timeout(timeout).is_err() {
-            // The caller may free what its callbacks use as soon as this function returns.
+            // Wait for the remaining callbacks, because the caller may free their data as soon as
+            // this function returns.
             let _ = client.close_timeout(Duration::MAX);
         }
-        handle.release();
+        handle.release_reference();
         Ok(())
     })
 }

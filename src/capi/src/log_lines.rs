@@ -46,31 +46,35 @@ pub(crate) fn write(callback: Option<LogFn>, level: c_int, function: &str, line:
 /// Receives what the client logs.
 pub(crate) struct Logger {
     /// Returns the log callback of the handle with this id.
-    pub(crate) callback_of: fn(usize) -> Option<LogFn>,
+    pub(crate) log_callback_of_handle: fn(usize) -> Option<LogFn>,
 }
 
 impl log::Log for Logger {
     fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
-        is_enabled(level(metadata))
+        is_enabled(c_log_level(metadata))
     }
 
     fn log(&self, record: &log::Record<'_>) {
         if self.enabled(record.metadata()) {
-            let callback = thread::current().name().and_then(handle_id).and_then(self.callback_of);
+            let callback = thread::current()
+                .name()
+                .and_then(handle_id_from_thread_name)
+                .and_then(self.log_callback_of_handle);
             let text = record.args().to_string();
-            write(callback, level(record.metadata()), "zookeeper", &text);
+            write(callback, c_log_level(record.metadata()), "zookeeper", &text);
         }
     }
 
     fn flush(&self) {}
 }
 
-fn level(line: &log::Metadata<'_>) -> c_int {
+fn c_log_level(line: &log::Metadata<'_>) -> c_int {
     match line.level() {
         log::Level::Error => ERROR,
         // Operators search the error log for the cause of `ZCONNECTIONLOSS` and `ZAUTHFAILED`.
         log::Level::Warn if line.target() == "zookeeper_blocking::io::outage" => ERROR,
-        // Advice would flood the log of a program that opens a handle for each request.
+        // As warnings, the client's hints would flood the log of a program that opens a handle for
+        // each request.
         log::Level::Warn if line.target() == "zookeeper_blocking::io::advice" => INFO,
         log::Level::Warn => 2,
         log::Level::Info => INFO,
@@ -80,16 +84,16 @@ fn level(line: &log::Metadata<'_>) -> c_int {
     }
 }
 
-/// Returns the handle id in the name of a client's thread.
-fn handle_id(thread: &str) -> Option<usize> {
+/// Extracts the handle id from the name of a client thread.
+fn handle_id_from_thread_name(thread: &str) -> Option<usize> {
     thread.strip_prefix("zk-")?.split_once(' ')?.1.parse().ok()
 }
 
 /// Installs `logger` as the global logger, once.
-pub(crate) fn start(logger: &'static Logger) {
-    // Not a `Once`, for which a forked child might wait for ever.
-    static IS_STARTED: AtomicBool = AtomicBool::new(false);
-    if !IS_STARTED.swap(true, Ordering::AcqRel) && log::set_logger(logger).is_ok() {
+pub(crate) fn install(logger: &'static Logger) {
+    // Not a `Once`: if the process forks while a `Once` runs, the child waits for it for ever.
+    static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
+    if !IS_INSTALLED.swap(true, Ordering::AcqRel) && log::set_logger(logger).is_ok() {
         log::set_max_level(log::LevelFilter::Debug);
     }
 }

@@ -1,8 +1,8 @@
 //! The records of the protocol as C structs, and the functions that free what they contain.
 //!
 //! The caller gets only a few of them: strings, data, ACLs, ids, lists of names and `Stat`. This
-//! library never fills the other records. Their functions exist so that every program finds the
-//! symbols that it was linked with.
+//! library never fills the other records. The `deallocate_` functions of those records exist so
+//! that every program finds the symbols that it was linked with.
 
 use std::ffi::{CStr, c_char, c_int};
 
@@ -25,12 +25,12 @@ impl Deallocate for i64 {
 
 impl Deallocate for *mut c_char {
     unsafe fn free(&mut self) {
-        // SAFETY: the caller guarantees this.
+        // SAFETY: the caller guarantees that each pointer is null or from `malloc`.
         unsafe { libc::free(std::mem::replace(self, std::ptr::null_mut()).cast()) };
     }
 }
 
-/// Data with its length; -1 for null data.
+/// A byte buffer. `len` is -1 for null data.
 #[allow(dead_code, reason = "only programs fill it")]
 #[repr(C)]
 pub(crate) struct Buffer {
@@ -40,13 +40,13 @@ pub(crate) struct Buffer {
 
 impl Deallocate for Buffer {
     unsafe fn free(&mut self) {
-        // SAFETY: the caller guarantees this.
+        // SAFETY: the caller guarantees that each pointer is null or from `malloc`.
         unsafe { self.buff.free() };
     }
 }
 
-/// Defines structs with the names and the layout of the header, and their functions.
-macro_rules! records {
+/// Defines structs as the C header declares them, each with its `deallocate_` function.
+macro_rules! define_records {
     ($($name:ident { $($field:ident: $type:ty),* })*) => { $(
         #[allow(dead_code, reason = "some fields only make up the layout")]
         #[allow(non_snake_case, reason = "the names of the header")]
@@ -55,7 +55,7 @@ macro_rules! records {
 
         impl Deallocate for $name {
             unsafe fn free(&mut self) {
-                // SAFETY: the caller guarantees this.
+                // SAFETY: the caller guarantees that each pointer is null or from `malloc`.
                 unsafe { $(self.$field.free();)* }
             }
         }
@@ -77,8 +77,9 @@ macro_rules! export_deallocator {
     };
 }
 
-/// Defines lists. Their functions return 0.
-macro_rules! lists {
+/// Defines vector structs with their `allocate_` and `deallocate_` functions, which always return
+/// 0.
+macro_rules! define_vectors {
     ($($name:ident of $item:ty)*) => { $(
         #[allow(non_camel_case_types, reason = "the names of the header")]
         #[repr(C)]
@@ -89,11 +90,11 @@ macro_rules! lists {
 
         impl Deallocate for $name {
             unsafe fn free(&mut self) {
-                if self.data.is_null() || is_constant(self.data.cast()) {
+                if self.data.is_null() || is_predefined_acl(self.data.cast()) {
                     return;
                 }
-                // SAFETY: the list has `count` items, and is from `malloc`, the caller guarantees
-                // this.
+                // SAFETY: the caller guarantees that the list is from `malloc` and has `count`
+                // items.
                 unsafe {
                     for index in 0..usize::try_from(self.count).unwrap_or(0) {
                         (*self.data.add(index)).free();
@@ -133,7 +134,7 @@ macro_rules! lists {
 export_deallocator!("deallocate_String", *mut c_char);
 export_deallocator!("deallocate_Buffer", Buffer);
 
-lists! {
+define_vectors! {
     String_vector of *mut c_char
     ACL_vector of ACL
     Id_vector of Id
@@ -141,59 +142,59 @@ lists! {
     Txn_vector of Txn
 }
 
-type Text = *mut c_char;
+type CStringPtr = *mut c_char;
 
-records! {
-    Id { scheme: Text, id: Text }
+define_records! {
+    Id { scheme: CStringPtr, id: CStringPtr }
     ACL { perms: i32, id: Id }
     Stat { czxid: i64, mzxid: i64, ctime: i64, mtime: i64, version: i32, cversion: i32, aversion: i32, ephemeralOwner: i64, dataLength: i32, numChildren: i32, pzxid: i64 }
     StatPersisted { czxid: i64, mzxid: i64, ctime: i64, mtime: i64, version: i32, cversion: i32, aversion: i32, ephemeralOwner: i64, pzxid: i64 }
-    ClientInfo { authScheme: Text, user: Text }
+    ClientInfo { authScheme: CStringPtr, user: CStringPtr }
     ConnectRequest { protocolVersion: i32, lastZxidSeen: i64, timeOut: i32, sessionId: i64, passwd: Buffer }
     ConnectResponse { protocolVersion: i32, timeOut: i32, sessionId: i64, passwd: Buffer }
     SetWatches { relativeZxid: i64, dataWatches: String_vector, existWatches: String_vector, childWatches: String_vector }
     SetWatches2 { relativeZxid: i64, dataWatches: String_vector, existWatches: String_vector, childWatches: String_vector, persistentWatches: String_vector, persistentRecursiveWatches: String_vector }
     RequestHeader { xid: i32, r#type: i32 }
     MultiHeader { r#type: i32, done: i32, err: i32 }
-    AuthPacket { r#type: i32, scheme: Text, auth: Buffer }
+    AuthPacket { r#type: i32, scheme: CStringPtr, auth: Buffer }
     ReplyHeader { xid: i32, zxid: i64, err: i32 }
-    GetDataRequest { path: Text, watch: i32 }
-    SetDataRequest { path: Text, data: Buffer, version: i32 }
-    ReconfigRequest { joiningServers: Text, leavingServers: Text, newMembers: Text, curConfigId: i64 }
+    GetDataRequest { path: CStringPtr, watch: i32 }
+    SetDataRequest { path: CStringPtr, data: Buffer, version: i32 }
+    ReconfigRequest { joiningServers: CStringPtr, leavingServers: CStringPtr, newMembers: CStringPtr, curConfigId: i64 }
     SetDataResponse { stat: Stat }
     GetSASLRequest { token: Buffer }
     SetSASLRequest { token: Buffer }
     SetSASLResponse { token: Buffer }
-    CreateRequest { path: Text, data: Buffer, acl: ACL_vector, flags: i32 }
-    CreateTTLRequest { path: Text, data: Buffer, acl: ACL_vector, flags: i32, ttl: i64 }
-    DeleteRequest { path: Text, version: i32 }
-    GetChildrenRequest { path: Text, watch: i32 }
-    GetAllChildrenNumberRequest { path: Text }
-    GetChildren2Request { path: Text, watch: i32 }
-    CheckVersionRequest { path: Text, version: i32 }
-    GetMaxChildrenRequest { path: Text }
+    CreateRequest { path: CStringPtr, data: Buffer, acl: ACL_vector, flags: i32 }
+    CreateTTLRequest { path: CStringPtr, data: Buffer, acl: ACL_vector, flags: i32, ttl: i64 }
+    DeleteRequest { path: CStringPtr, version: i32 }
+    GetChildrenRequest { path: CStringPtr, watch: i32 }
+    GetAllChildrenNumberRequest { path: CStringPtr }
+    GetChildren2Request { path: CStringPtr, watch: i32 }
+    CheckVersionRequest { path: CStringPtr, version: i32 }
+    GetMaxChildrenRequest { path: CStringPtr }
     GetMaxChildrenResponse { max: i32 }
-    SetMaxChildrenRequest { path: Text, max: i32 }
-    SyncRequest { path: Text }
-    SyncResponse { path: Text }
-    GetACLRequest { path: Text }
-    SetACLRequest { path: Text, acl: ACL_vector, version: i32 }
+    SetMaxChildrenRequest { path: CStringPtr, max: i32 }
+    SyncRequest { path: CStringPtr }
+    SyncResponse { path: CStringPtr }
+    GetACLRequest { path: CStringPtr }
+    SetACLRequest { path: CStringPtr, acl: ACL_vector, version: i32 }
     SetACLResponse { stat: Stat }
-    AddWatchRequest { path: Text, mode: i32 }
-    WatcherEvent { r#type: i32, state: i32, path: Text }
+    AddWatchRequest { path: CStringPtr, mode: i32 }
+    WatcherEvent { r#type: i32, state: i32, path: CStringPtr }
     ErrorResponse { err: i32 }
-    CreateResponse { path: Text }
-    Create2Response { path: Text, stat: Stat }
-    ExistsRequest { path: Text, watch: i32 }
+    CreateResponse { path: CStringPtr }
+    Create2Response { path: CStringPtr, stat: Stat }
+    ExistsRequest { path: CStringPtr, watch: i32 }
     ExistsResponse { stat: Stat }
     GetDataResponse { data: Buffer, stat: Stat }
     GetChildrenResponse { children: String_vector }
     GetAllChildrenNumberResponse { totalNumber: i32 }
     GetChildren2Response { children: String_vector, stat: Stat }
     GetACLResponse { acl: ACL_vector, stat: Stat }
-    CheckWatchesRequest { path: Text, r#type: i32 }
-    RemoveWatchesRequest { path: Text, r#type: i32 }
-    GetEphemeralsRequest { prefixPath: Text }
+    CheckWatchesRequest { path: CStringPtr, r#type: i32 }
+    RemoveWatchesRequest { path: CStringPtr, r#type: i32 }
+    GetEphemeralsRequest { prefixPath: CStringPtr }
     GetEphemeralsResponse { ephemerals: String_vector }
     WhoAmIResponse { clientInfo: ClientInfo_vector }
     LearnerInfo { serverid: i64, protocolVersion: i32, configVersion: i64 }
@@ -202,15 +203,15 @@ records! {
     FileHeader { magic: i32, version: i32, dbid: i64 }
     TxnDigest { version: i32, treeDigest: i64 }
     TxnHeader { clientId: i64, cxid: i32, zxid: i64, time: i64, r#type: i32 }
-    CreateTxnV0 { path: Text, data: Buffer, acl: ACL_vector, ephemeral: i32 }
-    CreateTxn { path: Text, data: Buffer, acl: ACL_vector, ephemeral: i32, parentCVersion: i32 }
-    CreateTTLTxn { path: Text, data: Buffer, acl: ACL_vector, parentCVersion: i32, ttl: i64 }
-    CreateContainerTxn { path: Text, data: Buffer, acl: ACL_vector, parentCVersion: i32 }
-    DeleteTxn { path: Text }
-    SetDataTxn { path: Text, data: Buffer, version: i32 }
-    CheckVersionTxn { path: Text, version: i32 }
-    SetACLTxn { path: Text, acl: ACL_vector, version: i32 }
-    SetMaxChildrenTxn { path: Text, max: i32 }
+    CreateTxnV0 { path: CStringPtr, data: Buffer, acl: ACL_vector, ephemeral: i32 }
+    CreateTxn { path: CStringPtr, data: Buffer, acl: ACL_vector, ephemeral: i32, parentCVersion: i32 }
+    CreateTTLTxn { path: CStringPtr, data: Buffer, acl: ACL_vector, parentCVersion: i32, ttl: i64 }
+    CreateContainerTxn { path: CStringPtr, data: Buffer, acl: ACL_vector, parentCVersion: i32 }
+    DeleteTxn { path: CStringPtr }
+    SetDataTxn { path: CStringPtr, data: Buffer, version: i32 }
+    CheckVersionTxn { path: CStringPtr, version: i32 }
+    SetACLTxn { path: CStringPtr, acl: ACL_vector, version: i32 }
+    SetMaxChildrenTxn { path: CStringPtr, max: i32 }
     CreateSessionTxn { timeOut: i32 }
     CloseSessionTxn { paths2Delete: String_vector }
     ErrorTxn { err: i32 }
@@ -220,38 +221,40 @@ records! {
 
 /// A variable that C programs read.
 #[repr(transparent)]
-struct Global<T>(T);
+struct SyncStatic<T>(T);
 
 // SAFETY: nothing here writes to it. A program that writes to it must synchronise its own threads.
-unsafe impl<T> Sync for Global<T> {}
+unsafe impl<T> Sync for SyncStatic<T> {}
 
-const fn id(scheme: &'static CStr, id: &'static CStr) -> Id {
+const fn static_id(scheme: &'static CStr, id: &'static CStr) -> Id {
     const fn text(text: &'static CStr) -> *mut c_char {
         text.as_ptr().cast_mut()
     }
     Id { scheme: text(scheme), id: text(id) }
 }
 
-const fn single_entry_acl(acl: &'static Global<ACL>) -> Global<ACL_vector> {
-    Global(ACL_vector { count: 1, data: (&raw const acl.0).cast_mut() })
+const fn single_entry_acl(acl: &'static SyncStatic<ACL>) -> SyncStatic<ACL_vector> {
+    SyncStatic(ACL_vector { count: 1, data: (&raw const acl.0).cast_mut() })
 }
 
-static OPEN_ENTRY: Global<ACL> = Global(ACL { perms: 31, id: id(c"world", c"anyone") });
-static READ_ENTRY: Global<ACL> = Global(ACL { perms: 1, id: id(c"world", c"anyone") });
-static CREATOR_ENTRY: Global<ACL> = Global(ACL { perms: 31, id: id(c"auth", c"") });
+static OPEN_ENTRY: SyncStatic<ACL> =
+    SyncStatic(ACL { perms: 31, id: static_id(c"world", c"anyone") });
+static READ_ENTRY: SyncStatic<ACL> =
+    SyncStatic(ACL { perms: 1, id: static_id(c"world", c"anyone") });
+static CREATOR_ENTRY: SyncStatic<ACL> = SyncStatic(ACL { perms: 31, id: static_id(c"auth", c"") });
 
 #[unsafe(no_mangle)]
-static ZOO_ANYONE_ID_UNSAFE: Global<Id> = Global(id(c"world", c"anyone"));
+static ZOO_ANYONE_ID_UNSAFE: SyncStatic<Id> = SyncStatic(static_id(c"world", c"anyone"));
 #[unsafe(no_mangle)]
-static ZOO_AUTH_IDS: Global<Id> = Global(id(c"auth", c""));
+static ZOO_AUTH_IDS: SyncStatic<Id> = SyncStatic(static_id(c"auth", c""));
 #[unsafe(no_mangle)]
-static ZOO_OPEN_ACL_UNSAFE: Global<ACL_vector> = single_entry_acl(&OPEN_ENTRY);
+static ZOO_OPEN_ACL_UNSAFE: SyncStatic<ACL_vector> = single_entry_acl(&OPEN_ENTRY);
 #[unsafe(no_mangle)]
-static ZOO_READ_ACL_UNSAFE: Global<ACL_vector> = single_entry_acl(&READ_ENTRY);
+static ZOO_READ_ACL_UNSAFE: SyncStatic<ACL_vector> = single_entry_acl(&READ_ENTRY);
 #[unsafe(no_mangle)]
-static ZOO_CREATOR_ALL_ACL: Global<ACL_vector> = single_entry_acl(&CREATOR_ENTRY);
+static ZOO_CREATOR_ALL_ACL: SyncStatic<ACL_vector> = single_entry_acl(&CREATOR_ENTRY);
 
-/// Whether an array belongs to one of these constants, which cannot be freed.
-fn is_constant(data: *const ACL) -> bool {
+/// Whether `data` points to the entry of a predefined ACL, which must not be freed.
+fn is_predefined_acl(data: *const ACL) -> bool {
     [&OPEN_ENTRY, &READ_ENTRY, &CREATOR_ENTRY].into_iter().any(|acl| std::ptr::eq(&acl.0, data))
 }

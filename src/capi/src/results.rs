@@ -41,7 +41,8 @@ fn malloc_string(text: &str) -> *mut c_char {
     }
 }
 
-/// Returns a list with these items. The list is empty if the allocation fails.
+/// Moves the items to a new C array, and returns its length and address. If the allocation fails,
+/// returns 0 and null.
 fn malloc_array<T>(items: impl ExactSizeIterator<Item = T>) -> (i32, *mut T) {
     let count = items.len();
     // Allocate even for an empty list, because some programs treat null as an error.
@@ -78,17 +79,17 @@ impl From<&[Acl]> for ACL_vector {
     }
 }
 
-/// Returns the ACL of an argument.
+/// Converts an ACL argument from C.
 ///
 /// The client would refuse an empty or non-UTF-8 ACL at once. Such an ACL is replaced by an ACL
 /// that the servers refuse, so that the caller gets the error in its completion, in the order of
 /// its calls.
-pub(crate) fn acl(argument: InPtr<'_, ACL_vector>) -> Vec<Acl> {
+pub(crate) fn acl_from_c(argument: InPtr<'_, ACL_vector>) -> Vec<Acl> {
     let text = |text: *mut c_char| StrPtr::new(text).get();
     let convert = |entry: &ACL| {
         let permissions = Permissions::from_bits(entry.perms);
         let scheme = text(entry.id.scheme)?;
-        // The servers do not look at the id of the scheme `auth`.
+        // The servers ignore the id of an `auth` entry.
         let id = if scheme == "auth" { "" } else { text(entry.id.id)? };
         Some(Acl::new(permissions, scheme, id))
     };

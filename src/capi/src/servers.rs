@@ -6,7 +6,7 @@ use crate::log_lines::{self, ERROR, LogFn};
 
 /// Converts `host:port,host:port` to the client's form, and checks that at least one of the hosts
 /// has an address. Each host needs its port, and IPv6 addresses have no brackets.
-pub(crate) fn hosts(list: &str, log: Option<LogFn>) -> Result<String, HostListError> {
+pub(crate) fn parse_hosts(list: &str, log: Option<LogFn>) -> Result<String, HostListError> {
     let mut hosts = Vec::new();
     for host in list.split(',').map(str::trim_start).filter(|host| !host.is_empty()) {
         let log = |why: &str| log_lines::write(log, ERROR, "resolve_hosts", why);

@@ -17,15 +17,15 @@ pub(crate) struct ClientId {
 /// The memory that `zoo_client_id` returns.
 ///
 /// Programs read it at any time, also right after they have closed the handle, to continue the
-/// session with a new handle. So the memory of the most recently closed handles is kept.
-pub(crate) struct SessionId(Arc<Mutex<ClientId>>);
+/// session with a new handle. So this memory is kept for the most recently closed handles.
+pub(crate) struct SharedClientId(Arc<Mutex<ClientId>>);
 
 static CLOSED_IDS: Mutex<VecDeque<Arc<Mutex<ClientId>>>> = Mutex::new(VecDeque::new());
 
 /// The number of closed handles whose memory is kept.
 const MAX_CLOSED_IDS: usize = 64;
 
-impl SessionId {
+impl SharedClientId {
     pub(crate) fn new(id: ClientId) -> Self {
         Self(Arc::new(Mutex::new(id)))
     }
@@ -59,7 +59,7 @@ impl From<&SessionCredentials> for ClientId {
     }
 }
 
-impl Drop for SessionId {
+impl Drop for SharedClientId {
     fn drop(&mut self) {
         let mut closed = CLOSED_IDS.lock();
         closed.push_back(self.0.clone());

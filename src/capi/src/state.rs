@@ -19,7 +19,7 @@ extern "C" fn zoo_state(zh: RawHandle) -> c_int {
 /// Returns an error once the session has ended, and for a handle that is closed.
 #[unsafe(no_mangle)]
 extern "C" fn is_unrecoverable(zh: RawHandle) -> c_int {
-    guard_without_cancel(|| if zh.open()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
+    guard_without_cancel(|| if zh.resolve()?.state() < 0 { Err(ZINVALIDSTATE) } else { Ok(()) })
 }
 
 /// Returns the negotiated session timeout, or the requested timeout before the first connection.
@@ -28,12 +28,12 @@ extern "C" fn zoo_recv_timeout(zh: RawHandle) -> c_int {
     guard_or(0, || {
         let Some(handle) = zh.find() else { return 0 };
         let granted = handle.client().map_or(0, |client| client.session_timeout().as_millis());
-        c_int::try_from(granted).ok().filter(|ms| *ms > 0).unwrap_or(handle.requested_timeout)
+        c_int::try_from(granted).ok().filter(|ms| *ms > 0).unwrap_or(handle.requested_timeout_ms)
     })
 }
 
-/// Returns a pointer to the session's id and password. It can be read for some time after the
-/// handle is closed.
+/// Returns a pointer to the session's id and password. The pointer stays valid for some time after
+/// the handle is closed.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_client_id(zh: RawHandle) -> *const ClientId {
     guard_or(ptr::null(), || {
@@ -62,7 +62,7 @@ extern "C" fn zoo_set_context(zh: RawHandle, context: UserContext) {
 }
 
 /// Replaces the session watcher, and returns the previous watcher. For an open handle the result is
-/// never null, because some programs call it from their new watcher.
+/// never null, because some programs call the previous watcher from the new one.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_watcher(zh: RawHandle, new: Option<WatcherFn>) -> Option<WatcherFn> {
     unsafe extern "C" fn ignore_event(
@@ -82,14 +82,14 @@ extern "C" fn zoo_set_watcher(zh: RawHandle, new: Option<WatcherFn>) -> Option<W
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_get_log_callback(zh: RawHandle) -> Option<LogFn> {
-    guard_or(None, || *zh.find()?.log.lock())
+    guard_or(None, || *zh.find()?.log_callback.lock())
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_log_callback(zh: RawHandle, callback: Option<LogFn>) {
     guard_or((), || {
         if let Some(handle) = zh.find() {
-            *handle.log.lock() = callback;
+            *handle.log_callback.lock() = callback;
         }
     });
 }

@@ -22,7 +22,7 @@ pub(crate) fn default_stack_size() -> usize {
 }
 
 // The header hides these two functions from multi-threaded programs. Some programs declare them
-// themselves and never call them, but cannot be loaded without them.
+// themselves and never call them, but fail to load if the symbols are missing.
 
 #[unsafe(no_mangle)]
 extern "C" fn zookeeper_interest(

@@ -15,14 +15,15 @@ use crate::watchers::{Watcher, WatcherEntry, WatcherFn};
 
 /// The watcher that a call asks for.
 #[derive(Clone, Copy)]
-pub(crate) enum WatcherChoice {
-    /// The session watcher, if the flag is not 0. The watch is set even if that watcher is null.
+pub(crate) enum RequestedWatcher {
+    /// The call's `watch` flag. If it is not 0, a watch is set for the session watcher, even if
+    /// that watcher is null.
     Flag(c_int),
     /// An explicit watcher. No watch is set if its function is null.
     Explicit(Watcher),
 }
 
-impl WatcherChoice {
+impl RequestedWatcher {
     pub(crate) fn explicit(call: Option<WatcherFn>, context: UserContext) -> Self {
         Self::Explicit(Watcher { call, context })
     }
@@ -42,8 +43,8 @@ pub(crate) struct WatchGuard {
     handle: Arc<Handle>,
     path: Arc<str>,
     registration: Arc<WatcherEntry>,
-    /// Set when the session ends. The watcher then stays in the table, so that the caller can still
-    /// remove it.
+    /// True once the session has ended. The watcher then stays in the table, so that the caller can
+    /// still remove it.
     stays_registered: Cell<bool>,
 }
 

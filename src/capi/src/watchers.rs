@@ -1,8 +1,9 @@
 //! The watchers of the C API.
 //!
-//! A watcher is a function with a context. It is called once with the node's event, and before that
-//! with every change of the session's state. Two watchers with the same function and context count
-//! as one watcher: however often it was set, it is called once for each event.
+//! A watcher is a function with a context. It is called for every change of the session's state
+//! until the node's event arrives, and then once for that event. Two watchers with the same
+//! function and context count as one watcher: however often it was set, it is called once for each
+//! event.
 //!
 //! Each handle has a table of its watchers, so that the caller can remove them. A watcher is in the
 //! table from the call that sets it until it is called with its event.
@@ -48,12 +49,12 @@ impl Watcher {
 pub(crate) const CHILDREN: c_int = 1;
 pub(crate) const DATA: c_int = 2;
 
-/// The watcher that one call has set.
+/// An entry of the [`WatcherTable`]: the watcher that one call has set.
 pub(crate) struct WatcherEntry {
     pub(crate) watcher: Watcher,
     /// [`CHILDREN`] or [`DATA`].
     pub(crate) kind: c_int,
-    /// False after its event, its removal, or the failure of its call.
+    /// False once the watcher has fired or was removed, or the call that set it has failed.
     is_set: AtomicBool,
 }
 
@@ -109,7 +110,7 @@ impl WatcherTable {
     }
 
     /// Whether a watcher of this kind is set on the path.
-    pub(crate) fn has(&self, path: &str, kind: c_int) -> bool {
+    pub(crate) fn has_watcher(&self, path: &str, kind: c_int) -> bool {
         self.0.lock().get(path).is_some_and(|all| all.iter().any(|entry| entry.is_set_for(kind)))
     }
 
@@ -127,9 +128,9 @@ impl WatcherTable {
         self.0.lock().get(path).into_iter().flatten().filter(is_match).cloned().collect()
     }
 
-    /// Calls `discard` if the path has watchers of this kind, and none of them is set any more. No
-    /// call can set another watcher meanwhile.
-    pub(crate) fn if_all_unset(&self, path: &str, kind: c_int, discard: impl FnOnce()) {
+    /// If the path has watchers of this kind and all of them are unset, calls `discard`. The table
+    /// stays locked meanwhile, so no call can set another watcher.
+    pub(crate) fn discard_if_all_unset(&self, path: &str, kind: c_int, discard: impl FnOnce()) {
         let table = self.0.lock();
         let of_kind = || table.get(path).into_iter().flatten().filter(|entry| entry.kind == kind);
         if of_kind().next().is_some() && !of_kind().any(|entry| entry.is_set()) {

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use zookeeper_blocking::op;
 
-use super::log;
-use super::read::DataOut;
+use super::log_request;
+use super::read::DataOutputs;
 use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::completions::{Completion, DataFn, Result, StringFn, VoidFn};
 use crate::handle::Handle;
 use crate::handle_table::RawHandle;
 use crate::records::Stat;
-use crate::watch_guard::{WatchGuard, WatcherChoice};
+use crate::watch_guard::{RequestedWatcher, WatchGuard};
 use crate::watchers::{DATA, WatcherFn};
 
-/// Adds credentials. The handle keeps them, even if `done` gets the error that no server was
-/// reached.
+/// Adds credentials. The handle keeps them, even if no server is reachable and `done` gets an
+/// error.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_add_auth(
     zh: RawHandle,
@@ -28,18 +28,18 @@ extern "C" fn zoo_add_auth(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let scheme = scheme.required()?;
         let credential = credential.data(len)?.unwrap_or_default().to_vec();
         let done = Completion::new(done, data);
         let finish = {
             let handle = handle.clone();
             move |result: zookeeper_blocking::Result<()>| {
-                done.run(result.map_err(|error| handle.code(&error)));
+                done.run(result.map_err(|error| handle.error_code(&error)));
             }
         };
-        let client = handle.usable()?;
-        client.keep_auth_with(scheme, credential, finish).map_err(|error| handle.code(&error))
+        let client = handle.usable_client()?;
+        client.keep_auth_with(scheme, credential, finish).map_err(|error| handle.error_code(&error))
     })
 }
 
@@ -51,9 +51,9 @@ extern "C" fn zoo_async(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_async", path);
+        log_request(&handle, "zoo_async", path);
         let done = Completion::new(done, data);
         handle.submit(op::Sync::new(path), move |path| done.run(path))
     })
@@ -63,9 +63,12 @@ extern "C" fn zoo_async(
 
 const CONFIG_PATH: &str = "/zookeeper/config";
 
-fn config(zh: RawHandle, watch: WatcherChoice) -> Result<(Arc<Handle>, op::GetConfig)> {
-    let handle = zh.open()?;
-    log(&handle, "zoo_awgetconfig", CONFIG_PATH);
+fn prepare_config_read(
+    zh: RawHandle,
+    watch: RequestedWatcher,
+) -> Result<(Arc<Handle>, op::GetConfig)> {
+    let handle = zh.resolve()?;
+    log_request(&handle, "zoo_awgetconfig", CONFIG_PATH);
     let mut read = op::GetConfig::new();
     if let Some(watcher) = watch.watcher(&handle) {
         let watch_guard = WatchGuard::new(handle.clone(), CONFIG_PATH, DATA, watcher);
@@ -74,18 +77,18 @@ fn config(zh: RawHandle, watch: WatcherChoice) -> Result<(Arc<Handle>, op::GetCo
     Ok((handle, read))
 }
 
-fn get(zh: RawHandle, watch: WatcherChoice, to: DataOut) -> c_int {
+fn get_config(zh: RawHandle, watch: RequestedWatcher, to: DataOutputs) -> c_int {
     guard(|| {
         to.capacity()?;
-        let (handle, read) = config(zh, watch)?;
+        let (handle, read) = prepare_config_read(zh, watch)?;
         let (data, stat) = handle.call(read)?;
         to.put(Some(&data), stat)
     })
 }
 
-fn get_async(zh: RawHandle, watch: WatcherChoice, done: Completion<DataFn>) -> c_int {
+fn get_config_async(zh: RawHandle, watch: RequestedWatcher, done: Completion<DataFn>) -> c_int {
     guard(|| {
-        let (handle, read) = config(zh, watch)?;
+        let (handle, read) = prepare_config_read(zh, watch)?;
         handle.submit(read, move |found| done.run(found.map(|(data, stat)| (Some(data), stat))))
     })
 }
@@ -98,7 +101,7 @@ extern "C" fn zoo_getconfig(
     len: OutPtr<c_int>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, WatcherChoice::Flag(watch), DataOut { buffer, len, stat })
+    get_config(zh, RequestedWatcher::Flag(watch), DataOutputs { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
@@ -110,7 +113,7 @@ extern "C" fn zoo_wgetconfig(
     len: OutPtr<c_int>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, WatcherChoice::explicit(watcher, context), DataOut { buffer, len, stat })
+    get_config(zh, RequestedWatcher::explicit(watcher, context), DataOutputs { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
@@ -120,7 +123,7 @@ extern "C" fn zoo_agetconfig(
     done: Option<DataFn>,
     data: UserContext,
 ) -> c_int {
-    get_async(zh, WatcherChoice::Flag(watch), Completion::new(done, data))
+    get_config_async(zh, RequestedWatcher::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
@@ -131,10 +134,10 @@ extern "C" fn zoo_awgetconfig(
     done: Option<DataFn>,
     data: UserContext,
 ) -> c_int {
-    get_async(zh, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
+    get_config_async(zh, RequestedWatcher::explicit(watcher, context), Completion::new(done, data))
 }
 
-fn reconfig(
+fn reconfig_operation(
     joining: StrPtr<'_>,
     leaving: StrPtr<'_>,
     members: StrPtr<'_>,
@@ -153,7 +156,7 @@ fn reconfig(
     change
 }
 
-/// Changes the ensemble if its configuration has the version `from`; -1 stands for any.
+/// Reconfigures the ensemble if the configuration's version is `from`. -1 matches any version.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_reconfig(
     zh: RawHandle,
@@ -166,9 +169,10 @@ extern "C" fn zoo_reconfig(
     stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let to = DataOut { buffer, len, stat };
+        let to = DataOutputs { buffer, len, stat };
         to.capacity()?;
-        let (data, stat) = zh.open()?.call(reconfig(joining, leaving, members, from))?;
+        let (data, stat) =
+            zh.resolve()?.call(reconfig_operation(joining, leaving, members, from))?;
         to.put(Some(&data), stat)
     })
 }
@@ -185,7 +189,7 @@ extern "C" fn zoo_areconfig(
 ) -> c_int {
     guard(|| {
         let done = Completion::new(done, data);
-        zh.open()?.submit(reconfig(joining, leaving, members, from), move |found| {
+        zh.resolve()?.submit(reconfig_operation(joining, leaving, members, from), move |found| {
             done.run(found.map(|(data, stat)| (Some(data), stat)));
         })
     })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::{CreateMode, op};
 
-use super::log;
+use super::log_request;
 use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::ZBADARGUMENTS;
@@ -26,7 +26,7 @@ pub(super) struct CreateCall<'a> {
     pub(super) with_stat: bool,
 }
 
-/// The value of `ttl` in functions without that argument.
+/// The `ttl_ms` for the create functions that take no TTL.
 pub(super) const NO_TTL: i64 = -1;
 
 const PERSISTENT_WITH_TTL: c_int = 5;
@@ -48,7 +48,8 @@ impl<'a> CreateCall<'a> {
             4 => CreateMode::Container,
             _ => return Err(ZBADARGUMENTS),
         };
-        let new = op::Create::new(self.path.required()?).mode(mode).acl(results::acl(self.acl));
+        let new =
+            op::Create::new(self.path.required()?).mode(mode).acl(results::acl_from_c(self.acl));
         let new = match self.value.data(self.len)? {
             Some(data) => new.data(data),
             None => new.null_data(),
@@ -68,9 +69,9 @@ impl<'a> CreateCall<'a> {
     /// Creates the node. Writes its path to `buffer`, truncated to `capacity` bytes.
     fn call(self, zh: RawHandle, buffer: OutPtr<u8>, capacity: c_int, stat: OutPtr<Stat>) -> c_int {
         guard(|| {
-            let handle = zh.open()?;
+            let handle = zh.resolve()?;
             let new = self.operation()?;
-            log(&handle, self.log_name(), self.path.required()?);
+            log_request(&handle, self.log_name(), self.path.required()?);
             let created = handle.call(new)?;
             buffer.put_text(&created.path, capacity);
             if let Some(node_stat) = created.stat {
@@ -86,9 +87,9 @@ impl<'a> CreateCall<'a> {
         done: impl FnOnce(Result<op::Created>) + Send + 'static,
     ) -> c_int {
         guard(|| {
-            let handle = zh.open()?;
+            let handle = zh.resolve()?;
             let new = self.operation()?;
-            log(&handle, self.log_name(), self.path.required()?);
+            log_request(&handle, self.log_name(), self.path.required()?);
             handle.submit(new, done)
         })
     }

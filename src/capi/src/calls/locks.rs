@@ -17,8 +17,8 @@ use crate::handle_table::RawHandle;
 use crate::records::String_vector;
 use crate::results;
 
-fn lock(handle: &Handle, path: StrPtr<'_>) -> Result<Lock> {
-    Lock::new(handle.usable()?, path.required()?).map_err(|error| handle.code(&error))
+fn new_lock(handle: &Handle, path: StrPtr<'_>) -> Result<Lock> {
+    Lock::new(handle.usable_client()?, path.required()?).map_err(|error| handle.error_code(&error))
 }
 
 #[unsafe(no_mangle)]
@@ -30,8 +30,8 @@ extern "C" fn zkb_lock(
     fence: OutPtr<i64>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let lock = lock(&handle, path)?.identifier(name.required()?);
+        let handle = zh.resolve()?;
+        let lock = new_lock(&handle, path)?.identifier(name.required()?);
         if !fence.is_wanted() {
             return Err(ZBADARGUMENTS);
         }
@@ -40,7 +40,7 @@ extern "C" fn zkb_lock(
             Ok(ms) => lock.acquire_timeout(Duration::from_millis(ms)).map(Some),
             Err(_) => lock.acquire_timeout(Duration::MAX).map(Some),
         };
-        let held = held.map_err(|error| handle.code(&error))?.ok_or(ZOPERATIONTIMEOUT)?;
+        let held = held.map_err(|error| handle.error_code(&error))?.ok_or(ZOPERATIONTIMEOUT)?;
         fence.put(held.fence());
         handle.locks.lock().insert(held.fence(), held);
         Ok(())
@@ -59,9 +59,9 @@ extern "C" fn zkb_is_held(zh: RawHandle, fence: i64) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn zkb_unlock(zh: RawHandle, fence: i64) -> c_int {
     guard_without_cancel(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let held = handle.locks.lock().remove(&fence).ok_or(ZBADARGUMENTS)?;
-        held.release().map_err(|error| handle.code(&error))
+        held.release().map_err(|error| handle.error_code(&error))
     })
 }
 
@@ -72,9 +72,10 @@ extern "C" fn zkb_contenders(
     names: OutPtr<String_vector>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let found = lock(&handle, path)?.contenders().map_err(|error| handle.code(&error))?;
-        names.put_new(|| {
+        let handle = zh.resolve()?;
+        let found =
+            new_lock(&handle, path)?.contenders().map_err(|error| handle.error_code(&error))?;
+        names.put_with(|| {
             results::string_vector(found.iter().map(|contender| contender.identifier_text()))
         });
         Ok(())

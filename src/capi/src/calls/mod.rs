@@ -19,15 +19,15 @@ use crate::handle::Handle;
 use crate::log_lines::{self, DEBUG};
 
 /// Returns the version that a write expects; -1 stands for any.
-fn version(number: c_int) -> Version {
+fn expected_version(number: c_int) -> Version {
     if number == -1 { Version::Any } else { Version::Exactly(number) }
 }
 
 /// Logs a call under the name of its asynchronous function, as Apache's library does. Some programs
 /// look for these lines.
-fn log(handle: &Handle, function: &str, path: &str) {
+fn log_request(handle: &Handle, function: &str, path: &str) {
     if log_lines::is_enabled(DEBUG) {
-        let line = format!("Sending request for path [{path}] to {}", handle.server());
-        log_lines::write(*handle.log.lock(), DEBUG, function, &line);
+        let line = format!("Sending request for path [{path}] to {}", handle.server_address_text());
+        log_lines::write(*handle.log_callback.lock(), DEBUG, function, &line);
     }
 }

@@ -5,7 +5,7 @@ use std::ffi::c_int;
 use zookeeper_blocking::{Error, OpResult, Transaction};
 
 use super::create::{CreateCall, NO_TTL};
-use super::{version, write};
+use super::{expected_version, write};
 use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::{ZOK, ZRUNTIMEINCONSISTENCY, ZUNIMPLEMENTED};
@@ -69,19 +69,19 @@ pub(crate) struct RawOperationResult {
     stat: OutPtr<Stat>,
 }
 
-const CREATE: c_int = 1;
-const DELETE: c_int = 2;
-const SET: c_int = 5;
-const CHECK: c_int = 13;
-const CREATE2: c_int = 15;
-const CREATE_CONTAINER: c_int = 19;
-const CREATE_TTL: c_int = 21;
+const OP_CREATE: c_int = 1;
+const OP_DELETE: c_int = 2;
+const OP_SET_DATA: c_int = 5;
+const OP_CHECK: c_int = 13;
+const OP_CREATE2: c_int = 15;
+const OP_CREATE_CONTAINER: c_int = 19;
+const OP_CREATE_TTL: c_int = 21;
 
 /// Returns the opcode for a create in this mode. Containers and TTL nodes have their own opcodes.
 fn create_opcode(mode: c_int, default_opcode: c_int) -> c_int {
     match mode {
-        4 => CREATE_CONTAINER,
-        5 | 6 => CREATE_TTL,
+        4 => OP_CREATE_CONTAINER,
+        5 | 6 => OP_CREATE_TTL,
         _ => default_opcode,
     }
 }
@@ -99,7 +99,7 @@ extern "C" fn zoo_create_op_init<'a>(
 ) {
     let create = CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms: 0 };
     to.put(RawOperation {
-        kind: create_opcode(mode, CREATE),
+        kind: create_opcode(mode, OP_CREATE),
         arguments: OperationArguments { create },
     });
 }
@@ -117,7 +117,7 @@ extern "C" fn zoo_create2_op_init<'a>(
 ) {
     let create = CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms: 0 };
     to.put(RawOperation {
-        kind: create_opcode(mode, CREATE2),
+        kind: create_opcode(mode, OP_CREATE2),
         arguments: OperationArguments { create },
     });
 }
@@ -129,7 +129,7 @@ extern "C" fn zoo_delete_op_init<'a>(
     version: c_int,
 ) {
     let path = PathArguments { path, version };
-    to.put(RawOperation { kind: DELETE, arguments: OperationArguments { path } });
+    to.put(RawOperation { kind: OP_DELETE, arguments: OperationArguments { path } });
 }
 
 #[unsafe(no_mangle)]
@@ -142,7 +142,7 @@ extern "C" fn zoo_set_op_init<'a>(
     stat: OutPtr<Stat>,
 ) {
     let set = SetArguments { path, value, len, version, stat };
-    to.put(RawOperation { kind: SET, arguments: OperationArguments { set } });
+    to.put(RawOperation { kind: OP_SET_DATA, arguments: OperationArguments { set } });
 }
 
 #[unsafe(no_mangle)]
@@ -152,7 +152,7 @@ extern "C" fn zoo_check_op_init<'a>(
     version: c_int,
 ) {
     let path = PathArguments { path, version };
-    to.put(RawOperation { kind: CHECK, arguments: OperationArguments { path } });
+    to.put(RawOperation { kind: OP_CHECK, arguments: OperationArguments { path } });
 }
 
 /// The caller's output parameters for one operation.
@@ -163,8 +163,9 @@ struct ResultPointers {
     stat: OutPtr<Stat>,
 }
 
-/// Converts the operations. Nothing is sent, and no result written, if one of them is invalid.
-fn transaction<'a>(
+/// Builds a transaction from the caller's operations, and collects their output pointers. If an
+/// operation is invalid, nothing is sent and no result is written.
+fn build_transaction<'a>(
     count: c_int,
     operations: InPtr<'a, RawOperation<'a>>,
     results: OutPtr<RawOperationResult>,
@@ -173,33 +174,33 @@ fn transaction<'a>(
     let mut transaction = Transaction::new();
     let mut outputs = Vec::with_capacity(operations.len());
     for (index, RawOperation { kind, arguments }) in operations.iter().enumerate() {
-        let result = results.at(index);
+        let result = results.element_at(index);
         let mut pointers =
             ResultPointers { result, path: OutPtr::NONE, capacity: 0, stat: OutPtr::NONE };
-        // SAFETY: the kind says which arguments there are. All of them are plain values.
+        // SAFETY: `kind` says which field of the union is valid. All fields are plain values.
         transaction = match *kind {
-            CREATE | CREATE2 | CREATE_CONTAINER | CREATE_TTL => {
+            OP_CREATE | OP_CREATE2 | OP_CREATE_CONTAINER | OP_CREATE_TTL => {
                 let CreateArguments { path, value, len, buffer, capacity, acl, mode, ttl_ms } =
                     unsafe { arguments.create };
-                let ttl_ms = if *kind == CREATE_TTL { ttl_ms } else { NO_TTL };
-                let with_stat = *kind == CREATE2;
+                let ttl_ms = if *kind == OP_CREATE_TTL { ttl_ms } else { NO_TTL };
+                let with_stat = *kind == OP_CREATE2;
                 pointers.path = buffer;
                 pointers.capacity = capacity;
                 let new = CreateCall { path, value, len, acl, mode, ttl_ms, with_stat };
                 transaction.op(new.operation()?)
             }
-            DELETE => {
+            OP_DELETE => {
                 let PathArguments { path, version: expected } = unsafe { arguments.path };
-                transaction.delete(path.required()?, version(expected))
+                transaction.delete(path.required()?, expected_version(expected))
             }
-            SET => {
+            OP_SET_DATA => {
                 let SetArguments { path, value, len, version, stat } = unsafe { arguments.set };
                 pointers.stat = stat;
-                transaction.op(write::set(path, value, len, version)?)
+                transaction.op(write::set_data_operation(path, value, len, version)?)
             }
-            CHECK => {
+            OP_CHECK => {
                 let PathArguments { path, version: expected } = unsafe { arguments.path };
-                transaction.check(path.required()?, version(expected))
+                transaction.check(path.required()?, expected_version(expected))
             }
             _ => return Err(ZUNIMPLEMENTED),
         };
@@ -208,9 +209,9 @@ fn transaction<'a>(
     Ok((transaction, outputs))
 }
 
-/// Writes the results. If the transaction was refused, the operation that caused it has its code,
-/// the earlier operations have `ZOK`, and the later operations have `ZRUNTIMEINCONSISTENCY`. None
-/// of them was applied, and no result points to a path or a `Stat`.
+/// Writes the results. If the transaction was refused, the failed operation has the error code, the
+/// earlier operations have `ZOK`, and the later operations have `ZRUNTIMEINCONSISTENCY`. None of
+/// them was applied, and no result points to a path or a `Stat`.
 fn write_results(
     handle: &Handle,
     outputs: Vec<ResultPointers>,
@@ -220,7 +221,7 @@ fn write_results(
         Err(Error::Transaction { index, .. }) => Some(*index),
         _ => None,
     };
-    let reply = reply.map_err(|error| handle.code(&error));
+    let reply = reply.map_err(|error| handle.error_code(&error));
     for (index, pointers) in outputs.into_iter().enumerate() {
         let code = match (&reply, refused) {
             (Ok(results), _) => {
@@ -244,10 +245,10 @@ fn write_results(
     reply.map(drop)
 }
 
-fn log(handle: &Handle, count: c_int) {
+fn log_multi_request(handle: &Handle, count: c_int) {
     if log_lines::is_enabled(DEBUG) {
         let line = format!("Sending multi request with {count} subrequests");
-        log_lines::write(*handle.log.lock(), DEBUG, "zoo_amulti", &line);
+        log_lines::write(*handle.log_callback.lock(), DEBUG, "zoo_amulti", &line);
     }
 }
 
@@ -259,9 +260,9 @@ extern "C" fn zoo_multi<'a>(
     results: OutPtr<RawOperationResult>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let (transaction, outputs) = transaction(count, operations, results)?;
-        log(&handle, count);
+        let handle = zh.resolve()?;
+        let (transaction, outputs) = build_transaction(count, operations, results)?;
+        log_multi_request(&handle, count);
         let reply = handle.call_raw(transaction)?;
         write_results(&handle, outputs, reply)
     })
@@ -278,9 +279,9 @@ extern "C" fn zoo_amulti<'a>(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let (transaction, outputs) = transaction(count, operations, results)?;
-        log(&handle, count);
+        let handle = zh.resolve()?;
+        let (transaction, outputs) = build_transaction(count, operations, results)?;
+        log_multi_request(&handle, count);
         let done = Completion::new(done, data);
         let owner = handle.clone();
         handle.submit_raw(transaction, move |reply| done.run(write_results(&owner, outputs, reply)))

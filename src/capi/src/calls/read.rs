@@ -1,5 +1,5 @@
-//! Reading nodes, with or without a watch. The functions with a `w` in their names take a watcher
-//! of their own; the others take a flag, which stands for the session watcher.
+//! Reading nodes, with or without a watch. Functions such as `zoo_wget` take their own watcher.
+//! Functions such as `zoo_get` take a flag that selects the session watcher.
 
 use std::ffi::c_int;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use zookeeper_blocking::WatchedEvent;
 use zookeeper_blocking::op::{self, Operation};
 
-use super::log;
+use super::log_request;
 use crate::arguments::{OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::codes::{ZBADARGUMENTS, ZNONODE};
@@ -15,7 +15,7 @@ use crate::completions::{AclFn, Completion, DataFn, Result, StatFn, StringsFn, S
 use crate::handle::Handle;
 use crate::handle_table::RawHandle;
 use crate::records::{ACL_vector, Stat, String_vector};
-use crate::watch_guard::{WatchGuard, WatcherChoice};
+use crate::watch_guard::{RequestedWatcher, WatchGuard};
 use crate::watchers::{CHILDREN, DATA, WatcherEntry, WatcherFn};
 
 /// A read that may set a watch.
@@ -30,7 +30,7 @@ trait WatchableRead<'a>: Operation + Sized {
     fn watch(self, on_event: impl FnMut(WatchedEvent) + Send + 'static) -> Self;
 }
 
-macro_rules! reads {
+macro_rules! impl_watchable_reads {
     ($($operation:ident $kind:ident $function:literal)*) => { $(
         impl<'a> WatchableRead<'a> for op::$operation<'a> {
             const KIND: c_int = $kind;
@@ -47,7 +47,7 @@ macro_rules! reads {
     )* };
 }
 
-reads! {
+impl_watchable_reads! {
     Exists DATA "zoo_awexists"
     GetDataOrNull DATA "zoo_awget"
     GetChildren CHILDREN "zoo_awget_children_"
@@ -57,14 +57,14 @@ reads! {
 /// The handle of a call, its operation, and the watcher that it sets.
 type PreparedRead<R> = (Arc<Handle>, R, Option<Arc<WatcherEntry>>);
 
-fn read<'a, R: WatchableRead<'a>>(
+fn prepare_read<'a, R: WatchableRead<'a>>(
     zh: RawHandle,
     path: StrPtr<'a>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
 ) -> Result<PreparedRead<R>> {
-    let handle = zh.open()?;
+    let handle = zh.resolve()?;
     let path = path.required()?;
-    log(&handle, R::LOG_NAME, path);
+    log_request(&handle, R::LOG_NAME, path);
     let Some(watcher) = watch.watcher(&handle) else {
         return Ok((handle, R::from_path(path), None));
     };
@@ -78,16 +78,16 @@ fn read<'a, R: WatchableRead<'a>>(
 }
 
 /// Reads, and waits for the reply.
-fn call<'a, R: WatchableRead<'a>>(
+fn read_blocking<'a, R: WatchableRead<'a>>(
     zh: RawHandle,
     path: StrPtr<'a>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
 ) -> Result<R::Reply> {
-    let (handle, read, registration) = read::<R>(zh, path, watch)?;
+    let (handle, read, registration) = prepare_read::<R>(zh, path, watch)?;
     let reply = handle.call(read);
     let Some(registration) = registration else { return reply };
     if reply.is_err() {
-        // Disable the watcher now, because the event thread, which unregisters it, may be busy.
+        // Disable the watcher now. The event thread unregisters it too, but may be busy.
         registration.unset();
     }
     reply
@@ -95,9 +95,9 @@ fn call<'a, R: WatchableRead<'a>>(
 
 // Whether a node exists.
 
-fn exists(zh: RawHandle, path: StrPtr<'_>, watch: WatcherChoice, stat: OutPtr<Stat>) -> c_int {
+fn exists(zh: RawHandle, path: StrPtr<'_>, watch: RequestedWatcher, stat: OutPtr<Stat>) -> c_int {
     guard(|| {
-        stat.put(call::<op::Exists<'_>>(zh, path, watch)?.ok_or(ZNONODE)?.into());
+        stat.put(read_blocking::<op::Exists<'_>>(zh, path, watch)?.ok_or(ZNONODE)?.into());
         Ok(())
     })
 }
@@ -105,11 +105,11 @@ fn exists(zh: RawHandle, path: StrPtr<'_>, watch: WatcherChoice, stat: OutPtr<St
 fn exists_async(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     done: Completion<StatFn>,
 ) -> c_int {
     guard(|| {
-        let (handle, read, _) = read::<op::Exists<'_>>(zh, path, watch)?;
+        let (handle, read, _) = prepare_read::<op::Exists<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found.and_then(|stat| stat.ok_or(ZNONODE))))
     })
 }
@@ -121,7 +121,7 @@ extern "C" fn zoo_exists(
     watch: c_int,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    exists(zh, path, WatcherChoice::Flag(watch), stat)
+    exists(zh, path, RequestedWatcher::Flag(watch), stat)
 }
 
 #[unsafe(no_mangle)]
@@ -132,7 +132,7 @@ extern "C" fn zoo_wexists(
     context: UserContext,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    exists(zh, path, WatcherChoice::explicit(watcher, context), stat)
+    exists(zh, path, RequestedWatcher::explicit(watcher, context), stat)
 }
 
 #[unsafe(no_mangle)]
@@ -143,7 +143,7 @@ extern "C" fn zoo_aexists(
     done: Option<StatFn>,
     data: UserContext,
 ) -> c_int {
-    exists_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
+    exists_async(zh, path, RequestedWatcher::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
@@ -155,7 +155,12 @@ extern "C" fn zoo_awexists(
     done: Option<StatFn>,
     data: UserContext,
 ) -> c_int {
-    exists_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
+    exists_async(
+        zh,
+        path,
+        RequestedWatcher::explicit(watcher, context),
+        Completion::new(done, data),
+    )
 }
 
 // The data of a node.
@@ -163,13 +168,13 @@ extern "C" fn zoo_awexists(
 /// The output parameters for a node's data. On entry, `len` is the size of the buffer. On return,
 /// it is the number of bytes written, or -1 for null data. Longer data is truncated.
 #[derive(Clone, Copy)]
-pub(super) struct DataOut {
+pub(super) struct DataOutputs {
     pub(super) buffer: OutPtr<u8>,
     pub(super) len: OutPtr<c_int>,
     pub(super) stat: OutPtr<Stat>,
 }
 
-impl DataOut {
+impl DataOutputs {
     /// Returns the size of the buffer.
     pub(super) fn capacity(self) -> Result<c_int> {
         self.len.get().ok_or(ZBADARGUMENTS)
@@ -183,22 +188,22 @@ impl DataOut {
     }
 }
 
-fn get(zh: RawHandle, path: StrPtr<'_>, watch: WatcherChoice, to: DataOut) -> c_int {
+fn get_data(zh: RawHandle, path: StrPtr<'_>, watch: RequestedWatcher, to: DataOutputs) -> c_int {
     guard(|| {
         to.capacity()?;
-        let (data, stat) = call::<op::GetDataOrNull<'_>>(zh, path, watch)?;
+        let (data, stat) = read_blocking::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         to.put(data.as_deref(), stat)
     })
 }
 
-fn get_async(
+fn get_data_async(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     done: Completion<DataFn>,
 ) -> c_int {
     guard(|| {
-        let (handle, read, _) = read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
+        let (handle, read, _) = prepare_read::<op::GetDataOrNull<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }
@@ -212,7 +217,7 @@ extern "C" fn zoo_get(
     len: OutPtr<c_int>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, path, WatcherChoice::Flag(watch), DataOut { buffer, len, stat })
+    get_data(zh, path, RequestedWatcher::Flag(watch), DataOutputs { buffer, len, stat })
 }
 
 #[unsafe(no_mangle)]
@@ -225,7 +230,12 @@ extern "C" fn zoo_wget(
     len: OutPtr<c_int>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    get(zh, path, WatcherChoice::explicit(watcher, context), DataOut { buffer, len, stat })
+    get_data(
+        zh,
+        path,
+        RequestedWatcher::explicit(watcher, context),
+        DataOutputs { buffer, len, stat },
+    )
 }
 
 #[unsafe(no_mangle)]
@@ -236,7 +246,7 @@ extern "C" fn zoo_aget(
     done: Option<DataFn>,
     data: UserContext,
 ) -> c_int {
-    get_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
+    get_data_async(zh, path, RequestedWatcher::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
@@ -248,32 +258,37 @@ extern "C" fn zoo_awget(
     done: Option<DataFn>,
     data: UserContext,
 ) -> c_int {
-    get_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
+    get_data_async(
+        zh,
+        path,
+        RequestedWatcher::explicit(watcher, context),
+        Completion::new(done, data),
+    )
 }
 
 // The children of a node.
 
-fn children(
+fn get_children(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     names: OutPtr<String_vector>,
 ) -> c_int {
     guard(|| {
-        let found = call::<op::GetChildren<'_>>(zh, path, watch)?;
-        names.put_new(|| (&found).into());
+        let found = read_blocking::<op::GetChildren<'_>>(zh, path, watch)?;
+        names.put_with(|| (&found).into());
         Ok(())
     })
 }
 
-fn children_async(
+fn get_children_async(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     done: Completion<StringsFn>,
 ) -> c_int {
     guard(|| {
-        let (handle, read, _) = read::<op::GetChildren<'_>>(zh, path, watch)?;
+        let (handle, read, _) = prepare_read::<op::GetChildren<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }
@@ -285,7 +300,7 @@ extern "C" fn zoo_get_children(
     watch: c_int,
     names: OutPtr<String_vector>,
 ) -> c_int {
-    children(zh, path, WatcherChoice::Flag(watch), names)
+    get_children(zh, path, RequestedWatcher::Flag(watch), names)
 }
 
 #[unsafe(no_mangle)]
@@ -296,7 +311,7 @@ extern "C" fn zoo_wget_children(
     context: UserContext,
     names: OutPtr<String_vector>,
 ) -> c_int {
-    children(zh, path, WatcherChoice::explicit(watcher, context), names)
+    get_children(zh, path, RequestedWatcher::explicit(watcher, context), names)
 }
 
 #[unsafe(no_mangle)]
@@ -307,7 +322,7 @@ extern "C" fn zoo_aget_children(
     done: Option<StringsFn>,
     data: UserContext,
 ) -> c_int {
-    children_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
+    get_children_async(zh, path, RequestedWatcher::Flag(watch), Completion::new(done, data))
 }
 
 #[unsafe(no_mangle)]
@@ -319,34 +334,39 @@ extern "C" fn zoo_awget_children(
     done: Option<StringsFn>,
     data: UserContext,
 ) -> c_int {
-    children_async(zh, path, WatcherChoice::explicit(watcher, context), Completion::new(done, data))
+    get_children_async(
+        zh,
+        path,
+        RequestedWatcher::explicit(watcher, context),
+        Completion::new(done, data),
+    )
 }
 
 // The children of a node, and its `Stat`.
 
-fn children2(
+fn get_children_with_stat(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     names: OutPtr<String_vector>,
     stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let (found, node_stat) = call::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
-        names.put_new(|| (&found).into());
+        let (found, node_stat) = read_blocking::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
+        names.put_with(|| (&found).into());
         stat.put(node_stat.into());
         Ok(())
     })
 }
 
-fn children2_async(
+fn get_children_with_stat_async(
     zh: RawHandle,
     path: StrPtr<'_>,
-    watch: WatcherChoice,
+    watch: RequestedWatcher,
     done: Completion<StringsStatFn>,
 ) -> c_int {
     guard(|| {
-        let (handle, read, _) = read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
+        let (handle, read, _) = prepare_read::<op::GetChildrenWithStat<'_>>(zh, path, watch)?;
         handle.submit(read, move |found| done.run(found))
     })
 }
@@ -359,7 +379,7 @@ extern "C" fn zoo_get_children2(
     names: OutPtr<String_vector>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    children2(zh, path, WatcherChoice::Flag(watch), names, stat)
+    get_children_with_stat(zh, path, RequestedWatcher::Flag(watch), names, stat)
 }
 
 #[unsafe(no_mangle)]
@@ -371,7 +391,7 @@ extern "C" fn zoo_wget_children2(
     names: OutPtr<String_vector>,
     stat: OutPtr<Stat>,
 ) -> c_int {
-    children2(zh, path, WatcherChoice::explicit(watcher, context), names, stat)
+    get_children_with_stat(zh, path, RequestedWatcher::explicit(watcher, context), names, stat)
 }
 
 #[unsafe(no_mangle)]
@@ -382,7 +402,12 @@ extern "C" fn zoo_aget_children2(
     done: Option<StringsStatFn>,
     data: UserContext,
 ) -> c_int {
-    children2_async(zh, path, WatcherChoice::Flag(watch), Completion::new(done, data))
+    get_children_with_stat_async(
+        zh,
+        path,
+        RequestedWatcher::Flag(watch),
+        Completion::new(done, data),
+    )
 }
 
 #[unsafe(no_mangle)]
@@ -394,10 +419,10 @@ extern "C" fn zoo_awget_children2(
     done: Option<StringsStatFn>,
     data: UserContext,
 ) -> c_int {
-    children2_async(
+    get_children_with_stat_async(
         zh,
         path,
-        WatcherChoice::explicit(watcher, context),
+        RequestedWatcher::explicit(watcher, context),
         Completion::new(done, data),
     )
 }
@@ -412,11 +437,11 @@ extern "C" fn zoo_get_acl(
     stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_aget_acl", path);
+        log_request(&handle, "zoo_aget_acl", path);
         let (found, node_stat) = handle.call(op::GetAcl::new(path))?;
-        acl.put_new(|| found.as_slice().into());
+        acl.put_with(|| found.as_slice().into());
         stat.put(node_stat.into());
         Ok(())
     })
@@ -430,9 +455,9 @@ extern "C" fn zoo_aget_acl(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_aget_acl", path);
+        log_request(&handle, "zoo_aget_acl", path);
         let done = Completion::new(done, data);
         handle.submit(op::GetAcl::new(path), move |found| done.run(found))
     })

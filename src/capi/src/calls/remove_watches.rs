@@ -1,6 +1,6 @@
 //! Removing watchers.
 //!
-//! A removal affects the watchers of the calls that were made before it.
+//! A removal affects only the watchers that earlier calls have set.
 //!
 //! A server tracks watches by path, and does not know watchers. So only the functions that remove
 //! all watchers send `removeWatches`. The other functions send `checkWatches`.
@@ -42,7 +42,8 @@ struct Removal {
 }
 
 impl Removal {
-    /// `local` is not 0 if the watchers are to be removed even if no server can be reached.
+    /// Finds the watchers to remove, and chooses the request. If `local` is not 0, the removal
+    /// sends no request, and so works without a server.
     fn new(
         zh: RawHandle,
         path: StrPtr<'_>,
@@ -50,12 +51,12 @@ impl Removal {
         target: RemovalTarget,
         local: c_int,
     ) -> Result<(Self, RemovalRequest)> {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
         // Validate the path here, because a local removal sends no request.
         handle.client()?.with_chroot(path).map_err(|_| ZBADARGUMENTS)?;
         if local == 0 {
-            handle.usable()?;
+            handle.usable_client()?;
         }
         let watch_type = watcher_type(kind).ok_or(ZNOWATCHER)?;
         let watcher = match target {
@@ -78,12 +79,12 @@ impl Removal {
         for registration in &self.registrations {
             registration.unset();
         }
-        let Ok(client) = self.handle.usable() else { return };
+        let Ok(client) = self.handle.usable_client() else { return };
         for (kind, watch_type) in [(CHILDREN, WatcherType::Children), (DATA, WatcherType::Data)] {
-            // Remove the unused watches from the client, or it would restore them on each new
-            // connection. If this fails, they remain until the node changes.
+            // Remove the unused watches from the client. Otherwise the client would restore them on
+            // each new connection. If this fails, they remain until the node changes.
             let discard = || drop(client.remove_watches_local(&self.path, watch_type));
-            self.handle.watchers.if_all_unset(&self.path, kind, discard);
+            self.handle.watchers.discard_if_all_unset(&self.path, kind, discard);
         }
     }
 }

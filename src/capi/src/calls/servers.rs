@@ -11,18 +11,21 @@ use crate::arguments::StrPtr;
 use crate::boundary::{guard, guard_or};
 use crate::codes::{self, ZBADARGUMENTS, ZSYSTEMERROR};
 use crate::handle_table::RawHandle;
-use crate::servers::{HostListError, hosts};
+use crate::servers::{HostListError, parse_hosts};
 
 /// Replaces the servers. The handle reconnects if its current server is not in the list.
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_servers(zh: RawHandle, list: StrPtr<'_>) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let hosts = hosts(list.required()?, *handle.log.lock()).map_err(|why| match why {
-            HostListError::Invalid => ZBADARGUMENTS,
-            HostListError::Unresolvable => ZSYSTEMERROR,
-        })?;
-        handle.usable()?.set_hosts(&hosts).map_err(|error| handle.code(&error))
+        let handle = zh.resolve()?;
+        let hosts =
+            parse_hosts(list.required()?, *handle.log_callback.lock()).map_err(
+                |why| match why {
+                    HostListError::Invalid => ZBADARGUMENTS,
+                    HostListError::Unresolvable => ZSYSTEMERROR,
+                },
+            )?;
+        handle.usable_client()?.set_hosts(&hosts).map_err(|error| handle.error_code(&error))
     })
 }
 
@@ -30,7 +33,7 @@ extern "C" fn zoo_set_servers(zh: RawHandle, list: StrPtr<'_>) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn zoo_set_servers_resolution_delay(zh: RawHandle, delay_ms: c_int) -> c_int {
     guard(|| {
-        zh.open()?;
+        zh.resolve()?;
         if delay_ms < -1 { Err(ZBADARGUMENTS) } else { Ok(()) }
     })
 }
@@ -43,7 +46,7 @@ extern "C" fn zoo_cycle_next_server(_: RawHandle) {}
 #[unsafe(no_mangle)]
 extern "C" fn zoo_get_current_server(zh: RawHandle) -> *const c_char {
     guard_or(ptr::null(), || match zh.find() {
-        Some(handle) => intern(&handle.server()).as_ptr(),
+        Some(handle) => intern(&handle.server_address_text()).as_ptr(),
         None => ptr::null(),
     })
 }
@@ -63,8 +66,8 @@ fn intern(text: &str) -> &'static CStr {
     }
 }
 
-/// Stores the address of the server in `address`, which has room for `len` bytes, and returns it.
-/// Null without a connection to a server that accepts writes.
+/// Stores the server's address in `address`, which has room for `len` bytes, and returns `address`.
+/// Returns null if the handle is disconnected or its server is read-only.
 ///
 /// # Safety
 /// `address` is null, or points to at least `len` bytes.
@@ -76,7 +79,7 @@ unsafe extern "C" fn zookeeper_get_connected_host(
 ) -> *mut libc::sockaddr {
     guard_or(ptr::null_mut(), || {
         let server = zh.find().filter(|handle| handle.state() == codes::CONNECTED);
-        let server = server.and_then(|handle| handle.address());
+        let server = server.and_then(|handle| handle.server_address());
         let Some(server) = server else { return ptr::null_mut() };
         // SAFETY: the pointer is null or valid.
         let Some(len) = (unsafe { len.as_mut() }) else { return ptr::null_mut() };

@@ -4,7 +4,7 @@ use std::ffi::c_int;
 
 use zookeeper_blocking::op;
 
-use super::{log, version};
+use super::{expected_version, log_request};
 use crate::arguments::{InPtr, OutPtr, StrPtr, UserContext};
 use crate::boundary::guard;
 use crate::completions::{Completion, Result, StatFn, VoidFn};
@@ -15,10 +15,10 @@ use crate::results;
 #[unsafe(no_mangle)]
 extern "C" fn zoo_delete(zh: RawHandle, path: StrPtr<'_>, expected: c_int) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_adelete", path);
-        handle.call(op::Delete::new(path).version(version(expected)))
+        log_request(&handle, "zoo_adelete", path);
+        handle.call(op::Delete::new(path).version(expected_version(expected)))
     })
 }
 
@@ -31,18 +31,19 @@ extern "C" fn zoo_adelete(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_adelete", path);
+        log_request(&handle, "zoo_adelete", path);
         let done = Completion::new(done, data);
-        handle.submit(op::Delete::new(path).version(version(expected)), move |result| {
+        handle.submit(op::Delete::new(path).version(expected_version(expected)), move |result| {
             done.run(result)
         })
     })
 }
 
-/// Returns the operation of `zoo_set`, also for transactions. The length -1 stands for null data.
-pub(super) fn set<'a>(
+/// Builds a `SetData` operation, for `zoo_set` or for a transaction. The length -1 stands for null
+/// data.
+pub(super) fn set_data_operation<'a>(
     path: StrPtr<'a>,
     value: InPtr<'a, u8>,
     len: c_int,
@@ -53,7 +54,7 @@ pub(super) fn set<'a>(
         Some(data) => op::SetData::new(path, data),
         None => op::SetData::null(path),
     };
-    Ok(set.version(version(expected)))
+    Ok(set.version(expected_version(expected)))
 }
 
 #[unsafe(no_mangle)]
@@ -77,9 +78,9 @@ extern "C" fn zoo_set2(
     stat: OutPtr<Stat>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let set = set(path, value, len, expected)?;
-        log(&handle, "zoo_aset", path.required()?);
+        let handle = zh.resolve()?;
+        let set = set_data_operation(path, value, len, expected)?;
+        log_request(&handle, "zoo_aset", path.required()?);
         stat.put(handle.call(set)?.into());
         Ok(())
     })
@@ -96,16 +97,20 @@ extern "C" fn zoo_aset(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
-        let set = set(path, value, len, expected)?;
-        log(&handle, "zoo_aset", path.required()?);
+        let handle = zh.resolve()?;
+        let set = set_data_operation(path, value, len, expected)?;
+        log_request(&handle, "zoo_aset", path.required()?);
         let done = Completion::new(done, data);
         handle.submit(set, move |stat| done.run(stat))
     })
 }
 
-fn set_acl<'a>(path: &'a str, expected: c_int, acl: InPtr<'_, ACL_vector>) -> op::SetAcl<'a> {
-    op::SetAcl::new(path, results::acl(acl)).version(version(expected))
+fn set_acl_operation<'a>(
+    path: &'a str,
+    expected: c_int,
+    acl: InPtr<'_, ACL_vector>,
+) -> op::SetAcl<'a> {
+    op::SetAcl::new(path, results::acl_from_c(acl)).version(expected_version(expected))
 }
 
 #[unsafe(no_mangle)]
@@ -116,10 +121,10 @@ extern "C" fn zoo_set_acl(
     acl: InPtr<'_, ACL_vector>,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_aset_acl", path);
-        handle.call(set_acl(path, expected, acl)).map(drop)
+        log_request(&handle, "zoo_aset_acl", path);
+        handle.call(set_acl_operation(path, expected, acl)).map(drop)
     })
 }
 
@@ -133,10 +138,10 @@ extern "C" fn zoo_aset_acl(
     data: UserContext,
 ) -> c_int {
     guard(|| {
-        let handle = zh.open()?;
+        let handle = zh.resolve()?;
         let path = path.required()?;
-        log(&handle, "zoo_aset_acl", path);
+        log_request(&handle, "zoo_aset_acl", path);
         let done = Completion::new(done, data);
-        handle.submit(set_acl(path, expected, acl), move |stat| done.run(stat))
+        handle.submit(set_acl_operation(path, expected, acl), move |stat| done.run(stat))
     })
 }

@@ -23,16 +23,16 @@ use super::Handle;
 use crate::codes::{self, CONNECTED, DELETED_EVENT, SESSION_EVENT};
 use crate::watchers::{CHILDREN, DATA, Watcher, WatcherEntry, WatcherIdentity};
 
-/// The callbacks that have to wait for others.
+/// The callbacks that are held back so that they run in the same order as in Apache's library.
 #[derive(Default)]
 pub(super) struct CallbackOrder {
     /// Whether `batch` has an event. Completions check this flag without a lock.
     has_batch: AtomicBool,
     batch: Mutex<Option<EventBatch>>,
-    /// The completions of lost calls.
-    deferred: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
+    /// The completions of the calls that were lost with the connection.
+    deferred_completions: Mutex<Vec<Box<dyn FnOnce() + Send>>>,
     /// The id of the last node event, and the watchers that were already called for that event.
-    notified: Mutex<(u64, HashSet<WatcherIdentity>)>,
+    notified_watchers: Mutex<(u64, HashSet<WatcherIdentity>)>,
 }
 
 /// An event, and the watches that have reported it so far.
@@ -47,7 +47,8 @@ enum BatchedEvent {
 }
 
 impl Handle {
-    /// Reports a new state of the session, once its receivers are known.
+    /// Starts a batch for a new session state. The watchers are called once all watches have joined
+    /// the batch.
     pub(super) fn report_state(self: &Arc<Self>, state: c_int) {
         self.start_batch(BatchedEvent::State(state), Vec::new());
         if self.watchers.is_empty() {
@@ -55,45 +56,45 @@ impl Handle {
         }
     }
 
-    /// Handles what the client reports to one watch on `path`.
+    /// Handles an event that the client delivers to one watch on `path`.
     pub(crate) fn on_event(
         self: &Arc<Self>,
         path: &str,
         watch: &Arc<WatcherEntry>,
         event: &WatchedEvent,
     ) {
-        if self.order.add_to_batch(watch, event) {
+        if self.callback_order.add_to_batch(watch, event) {
             return;
         }
         self.flush_batch();
         let Some(kind) = codes::from_event(event.kind) else { return };
         let other_kind = (CHILDREN | DATA) ^ watch.kind;
-        if kind == DELETED_EVENT && self.watchers.has(path, other_kind) {
+        if kind == DELETED_EVENT && self.watchers.has_watcher(path, other_kind) {
             let deletion = BatchedEvent::Deletion { id: event.id, path: event.path.clone() };
             self.start_batch(deletion, vec![watch.clone()]);
-        } else if watch.unset() && self.order.mark_notified(event.id, watch.watcher) {
-            // The servers send no other state.
+        } else if watch.unset() && self.callback_order.mark_notified(event.id, watch.watcher) {
+            // In a node event, the servers always send the state `CONNECTED`.
             self.notify(watch.watcher, kind, CONNECTED, &event.path);
         }
     }
 
     /// Defers the completion of a lost call until the watchers have been notified of the next
     /// state.
-    pub(super) fn defer(&self, completion: Box<dyn FnOnce() + Send>) {
-        self.order.deferred.lock().push(completion);
+    pub(super) fn defer_completion(&self, completion: Box<dyn FnOnce() + Send>) {
+        self.callback_order.deferred_completions.lock().push(completion);
     }
 
-    pub(super) fn run_deferred(&self) {
-        let deferred = std::mem::take(&mut *self.order.deferred.lock());
+    pub(super) fn run_deferred_completions(&self) {
+        let deferred = std::mem::take(&mut *self.callback_order.deferred_completions.lock());
         deferred.into_iter().for_each(|completion| completion());
     }
 
     fn start_batch(self: &Arc<Self>, event: BatchedEvent, watches: Vec<Arc<WatcherEntry>>) {
-        *self.order.batch.lock() = Some(EventBatch { event, watches });
-        self.order.has_batch.store(true, Relaxed);
-        // Schedule a flush, because the client's next callback may be far off. An empty `MultiRead`
-        // sends nothing, and completes after the last watch. If the client has ended, its last
-        // callback flushes the batch.
+        *self.callback_order.batch.lock() = Some(EventBatch { event, watches });
+        self.callback_order.has_batch.store(true, Relaxed);
+        // Schedule a flush, because the client's next callback may not come soon. An empty
+        // `MultiRead` sends nothing, and its completion runs after all watches have reported the
+        // event. If the client has ended, its last callback flushes the batch.
         let handle = self.clone();
         if let Ok(client) = self.client() {
             let _ = client.submit_with(op::MultiRead::new(), move |_| handle.flush_batch());
@@ -103,11 +104,13 @@ impl Handle {
     /// Calls the watchers of the pending batch, if there is a batch.
     #[inline]
     pub(super) fn flush_batch(&self) {
-        if !self.order.has_batch.load(Relaxed) {
+        if !self.callback_order.has_batch.load(Relaxed) {
             return;
         }
-        self.order.has_batch.store(false, Relaxed);
-        let Some(EventBatch { event, watches }) = self.order.batch.lock().take() else { return };
+        self.callback_order.has_batch.store(false, Relaxed);
+        let Some(EventBatch { event, watches }) = self.callback_order.batch.lock().take() else {
+            return;
+        };
         match event {
             BatchedEvent::State(state) => self.notify_of_state(state, &watches),
             BatchedEvent::Deletion { id, path } => self.notify_of_deletion(id, &path, &watches),
@@ -123,14 +126,14 @@ impl Handle {
             }
         }
         self.notify(session_watcher, SESSION_EVENT, state, "");
-        self.run_deferred();
+        self.run_deferred_completions();
     }
 
     fn notify_of_deletion(&self, id: u64, path: &str, watches: &[Arc<WatcherEntry>]) {
         let receivers = |kind| -> Vec<Watcher> {
             let set = watches.iter().filter(|watch| watch.kind == kind && watch.unset());
             set.map(|watch| watch.watcher)
-                .filter(|watcher| self.order.mark_notified(id, *watcher))
+                .filter(|watcher| self.callback_order.mark_notified(id, *watcher))
                 .collect()
         };
         let data_watchers = receivers(DATA);
@@ -141,14 +144,13 @@ impl Handle {
 
     fn notify(&self, watcher: Watcher, kind: c_int, state: c_int, path: &str) {
         if !self.is_closing.load(SeqCst) {
-            watcher.notify(self.zh(), kind, state, path);
+            watcher.notify(self.raw_handle(), kind, state, path);
         }
     }
 }
 
 impl CallbackOrder {
-    /// Adds a watch to the pending batch if it reports the batch's event. Returns whether it was
-    /// added.
+    /// If `reported` is the event of the pending batch, adds `watch` to the batch and returns true.
     fn add_to_batch(&self, watch: &Arc<WatcherEntry>, reported: &WatchedEvent) -> bool {
         if !self.has_batch.load(Relaxed) {
             return false;
@@ -156,7 +158,8 @@ impl CallbackOrder {
         let mut batch = self.batch.lock();
         let Some(EventBatch { event, watches }) = &mut *batch else { return false };
         let is_same = match *event {
-            // A watch also ends when it is removed.
+            // `Ended` belongs to the batch only if the session has ended, because a removed watch
+            // reports `Ended` too.
             BatchedEvent::State(state) if reported.kind == EventKind::Ended => state < 0,
             BatchedEvent::State(_) => reported.kind == EventKind::StateChanged,
             BatchedEvent::Deletion { id, .. } => id == reported.id,
@@ -169,7 +172,7 @@ impl CallbackOrder {
 
     /// Records that a watcher is called for an event. Returns false if it was called before.
     fn mark_notified(&self, event: u64, watcher: Watcher) -> bool {
-        let (last, notified) = &mut *self.notified.lock();
+        let (last, notified) = &mut *self.notified_watchers.lock();
         if std::mem::replace(last, event) != event {
             notified.clear();
         }

@@ -1,4 +1,4 @@
-//! The lists of callbacks that the library builds from a user name and a password file.
+//! Builds lists of SASL callbacks from a user name and a password file.
 //!
 //! A list and all that it refers to are one allocation, which the caller releases with `free`.
 
@@ -31,12 +31,12 @@ struct PasswordSource {
     decrypt: Option<DecryptFn>,
 }
 
-/// Takes the file's content and length, the context, and a buffer with its size for the password.
-/// Stores the password's length.
+/// Decrypts a password file. The arguments are the file's content, its length, the context, the
+/// output buffer, its size, and a pointer that receives the password's length.
 type DecryptFn =
     unsafe extern "C" fn(*const u8, usize, *mut c_void, *mut u8, usize, *mut usize) -> c_int;
 
-/// The start of the allocation. The strings follow.
+/// The start of a callback list's allocation. The user, realm and file name follow it in memory.
 #[repr(C)]
 struct CallbackList {
     callbacks: [SaslCallback; 5],
@@ -52,7 +52,7 @@ unsafe extern "C" fn zoo_sasl_make_basic_callbacks(
     file: *const c_char,
 ) -> *mut SaslCallback {
     let password = PasswordSource { file, context: ptr::null_mut(), decrypt: None };
-    // SAFETY: the caller guarantees this.
+    // SAFETY: the caller guarantees that each string is null or NUL-terminated.
     unsafe { zoo_sasl_make_password_callbacks(user, realm, InPtr::new(&password)) }
 }
 
@@ -69,7 +69,7 @@ unsafe extern "C" fn zoo_sasl_make_password_callbacks(
         if text.is_null() {
             return None;
         }
-        // SAFETY: the caller guarantees this.
+        // SAFETY: the caller guarantees that each string is null or NUL-terminated.
         Some(unsafe { CStr::from_ptr(text) }.to_bytes_with_nul())
     });
     let len =
@@ -121,7 +121,7 @@ extern "C" fn get_name(
     len: OutPtr<c_uint>,
 ) -> c_int {
     result.put(name);
-    // The name ends with a null character.
+    // The length 0 means that the name is NUL-terminated.
     len.put(0);
     SASL_OK
 }
@@ -129,8 +129,8 @@ extern "C" fn get_name(
 /// A `sasl_secret_t` with room for a null character after the longest password.
 type Password = RawSecret<{ MAX_PASSWORD_BYTES + 1 }>;
 
-/// Returns a password that is valid until this thread's next call. So several threads can open
-/// handles with one list.
+/// Returns the password in a thread-local buffer, which is valid until this thread's next call. So
+/// several threads can share one callback list.
 extern "C" fn get_password(
     _connection: *mut c_void,
     source: InPtr<'_, PasswordSource>,
@@ -155,7 +155,7 @@ impl PasswordSource {
         let content = if !self.file.is_null() {
             self.read_file()
         } else if self.decrypt.is_none() {
-            prompt()
+            prompt_for_password()
         } else {
             return Err(SASL_BADPARAM);
         };
@@ -197,7 +197,7 @@ impl PasswordSource {
 }
 
 /// Asks for the password on the terminal.
-fn prompt() -> Option<Vec<u8>> {
+fn prompt_for_password() -> Option<Vec<u8>> {
     unsafe extern "C" {
         fn getpass(prompt: *const c_char) -> *mut c_char;
     }

@@ -1,5 +1,5 @@
-//! The arguments of `zookeeper_init_sasl`. They are made for Cyrus SASL, which this library does
-//! not use: it calls the caller's callbacks itself, and gives the answers to the client's own SASL.
+//! Converts the arguments of `zookeeper_init_sasl`, which are designed for Cyrus SASL. This library
+//! does not use Cyrus. It calls the callbacks itself, and passes the answers to its own SASL code.
 
 mod callbacks;
 
@@ -21,7 +21,7 @@ pub(crate) struct SaslParams {
     callbacks: *const SaslCallback,
 }
 
-/// Cyrus's `sasl_callback_t`. The id says which type the function has.
+/// Cyrus's `sasl_callback_t`. `id` determines the type of `function`.
 #[derive(Clone, Copy)]
 #[repr(C)]
 struct SaslCallback {
@@ -45,7 +45,7 @@ type NameFn = unsafe extern "C" fn(*mut c_void, c_int, *mut *const c_char, *mut 
 type PasswordFn =
     unsafe extern "C" fn(*mut c_void, *mut c_void, c_int, *mut *mut RawSecret) -> c_int;
 
-/// Cyrus's `sasl_secret_t`. It belongs to the callback that has returned it.
+/// Cyrus's `sasl_secret_t`. The callback that returns a secret still owns its memory.
 #[repr(C)]
 struct RawSecret<const N: usize = 0> {
     len: c_ulong,
@@ -58,44 +58,50 @@ pub(crate) struct SaslError {
     pub(crate) why: String,
 }
 
-fn unimplemented(why: impl Into<String>) -> SaslError {
+fn unimplemented_error(why: impl Into<String>) -> SaslError {
     SaslError { errno: ZUNIMPLEMENTED, why: why.into() }
 }
 
-fn invalid(why: impl Into<String>) -> SaslError {
+fn invalid_argument_error(why: impl Into<String>) -> SaslError {
     SaslError { errno: libc::EINVAL, why: why.into() }
 }
 
 impl SaslParams {
-    /// Returns the credentials for the first mechanism in the list that the client supports.
+    /// Returns the credentials for the first supported mechanism in `mechanisms`.
     pub(crate) fn credentials(&self) -> Result<Sasl, SaslError> {
-        let list = StrPtr::new(self.mechanisms).get().ok_or_else(|| invalid("no mechlist"))?;
+        let list = StrPtr::new(self.mechanisms)
+            .get()
+            .ok_or_else(|| invalid_argument_error("no mechlist"))?;
         for name in list.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_') {
             if name.eq_ignore_ascii_case("DIGEST-MD5") {
-                return self.digest();
+                return self.digest_credentials();
             } else if name.eq_ignore_ascii_case("GSSAPI") {
-                return Ok(self.kerberos());
+                return Ok(self.kerberos_credentials());
             }
         }
-        Err(unimplemented(format!("the mechlist {list:?} has neither DIGEST-MD5 nor GSSAPI")))
+        Err(unimplemented_error(format!("the mechlist {list:?} has neither DIGEST-MD5 nor GSSAPI")))
     }
 
     /// Returns DIGEST-MD5 credentials. Ignores the caller's service, host and realm, because the
     /// servers accept only one value for each.
-    fn digest(&self) -> Result<Sasl, SaslError> {
-        let missing = |id| unimplemented(format!("DIGEST-MD5 needs {id} among the callbacks"));
-        let user = self.callback(CB_AUTHNAME).ok_or_else(|| missing("SASL_CB_AUTHNAME"))?;
-        let password = self.callback(CB_PASS).ok_or_else(|| missing("SASL_CB_PASS"))?;
-        let user = user.name()?;
-        let acts_as =
-            self.callback(CB_USER).map(SaslCallback::name).transpose()?.unwrap_or_default();
+    fn digest_credentials(&self) -> Result<Sasl, SaslError> {
+        let missing =
+            |id| unimplemented_error(format!("DIGEST-MD5 needs {id} among the callbacks"));
+        let user = self.find_callback(CB_AUTHNAME).ok_or_else(|| missing("SASL_CB_AUTHNAME"))?;
+        let password = self.find_callback(CB_PASS).ok_or_else(|| missing("SASL_CB_PASS"))?;
+        let user = user.fetch_name()?;
+        let acts_as = self
+            .find_callback(CB_USER)
+            .map(SaslCallback::fetch_name)
+            .transpose()?
+            .unwrap_or_default();
         if !acts_as.is_empty() && acts_as != user {
-            return Err(unimplemented(format!("{user:?} cannot act as {acts_as:?}")));
+            return Err(unimplemented_error(format!("{user:?} cannot act as {acts_as:?}")));
         }
-        Ok(Sasl::digest(user, password.password()?))
+        Ok(Sasl::digest(user, password.fetch_password()?))
     }
 
-    fn kerberos(&self) -> Sasl {
+    fn kerberos_credentials(&self) -> Sasl {
         let mut kerberos = Sasl::kerberos();
         if let Some(service) = StrPtr::new(self.service).get() {
             kerberos = kerberos.service(service);
@@ -107,7 +113,7 @@ impl SaslParams {
     }
 
     /// Returns the callback with this id, if it has a function.
-    fn callback(&self, id: c_ulong) -> Option<SaslCallback> {
+    fn find_callback(&self, id: c_ulong) -> Option<SaslCallback> {
         if self.callbacks.is_null() {
             return None;
         }
@@ -120,16 +126,18 @@ impl SaslParams {
 
 impl SaslCallback {
     /// Calls a [`NameFn`]. A null pointer is an empty name.
-    fn name(self) -> Result<String, SaslError> {
+    fn fetch_name(self) -> Result<String, SaslError> {
         let mut name = ptr::null();
         let mut len = 0;
-        // SAFETY: the id promises this type.
+        // SAFETY: a callback with this `id` has this function type.
         let code = unsafe {
             let call = mem::transmute::<*const c_void, NameFn>(self.function);
             call(self.context, self.id as c_int, &mut name, &mut len)
         };
         if code != SASL_OK {
-            return Err(invalid(format!("the callback for the user has failed with {code}")));
+            return Err(invalid_argument_error(format!(
+                "the callback for the user has failed with {code}"
+            )));
         }
         let name = match len {
             _ if name.is_null() => Some(""),
@@ -138,23 +146,24 @@ impl SaslCallback {
             _ => std::str::from_utf8(unsafe { slice::from_raw_parts(name.cast(), len as usize) })
                 .ok(),
         };
-        name.map(str::to_owned).ok_or_else(|| invalid("the user's name is not UTF-8"))
+        name.map(str::to_owned)
+            .ok_or_else(|| invalid_argument_error("the user's name is not UTF-8"))
     }
 
     /// Calls a [`PasswordFn`].
-    fn password(self) -> Result<Secret, SaslError> {
+    fn fetch_password(self) -> Result<Secret, SaslError> {
         // Most callbacks refuse a null `sasl_conn_t`. This zeroed buffer is larger than that
         // struct.
         let mut connection = vec![0_u64; 2048];
         let mut secret = ptr::null_mut();
-        // SAFETY: the id promises this type.
+        // SAFETY: a callback with this `id` has this function type.
         let code = unsafe {
             let call = mem::transmute::<*const c_void, PasswordFn>(self.function);
             call(connection.as_mut_ptr().cast(), self.context, self.id as c_int, &mut secret)
         };
         if code != SASL_OK || secret.is_null() {
             let hint = "is the password file readable?";
-            return Err(invalid(format!(
+            return Err(invalid_argument_error(format!(
                 "the callback has returned {code} and no password: {hint}"
             )));
         }
