@@ -26,14 +26,14 @@ pub struct Health {
     /// [`Session::deadline`](crate::Session::deadline). Zero if they are lost, or if there is no
     /// session.
     pub sure_for: Duration,
-    /// While the client looks for a server: what became of the last attempt at each host. Otherwise
-    /// why it last lost a connection or a session, even if it has recovered since.
+    /// While the client looks for a server: how the last attempt at each host ended. At other
+    /// times: why the client last lost a connection or a session, even if it has recovered since.
     pub last_failure: Option<String>,
 }
 
 impl Client {
-    /// Returns the state of the client, since when it has that state, its last failure, and how
-    /// long its locks are still safe.
+    /// Returns the state of the client, the time at which that state began, its last failure, and
+    /// how long its locks are still safe.
     ///
     /// This asks no server and waits for none of the client's threads. It also works before the
     /// first connection and after a close.
@@ -48,7 +48,8 @@ impl Client {
     /// ```
     pub fn health(&self) -> Health {
         let shared = self.shared();
-        // In a forked child, the mutexes of these values may be locked for ever.
+        // In a forked child, the mutexes that guard the state and the last failure may be locked
+        // for ever.
         if shared.is_forked() {
             return Health {
                 state: SessionState::Closed,

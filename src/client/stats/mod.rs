@@ -59,26 +59,28 @@ pub struct Stats {
     pub in_flight: usize,
     /// The same as [`Client::watch_count`].
     pub watches: usize,
-    /// The tasks that wait for the event thread, mostly callbacks. If it keeps growing, a callback
-    /// blocks or is too slow.
+    /// The tasks that wait for the event thread, mostly callbacks. If this number keeps growing, a
+    /// callback blocks or is too slow.
     pub callbacks_waiting: usize,
 }
 
-/// The requests of one operation that have ended. Each counts under one [`RequestOutcome`].
+/// The numbers of completed requests of one operation. Each request counts under one
+/// [`RequestOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OperationStats {
-    /// The server performed them.
+    /// Requests that the server performed.
     pub ok: u64,
-    /// The state of the tree did not permit them, as with a missing node or a wrong version.
+    /// Requests that the state of the tree did not permit, as with a missing node or a wrong
+    /// version.
     pub refused: u64,
-    /// The server replied with another error, or the reply was too large.
+    /// Requests that got any other error from the server, or whose reply was too large.
     pub failed: u64,
-    /// The connection ended before their replies arrived. They may have been applied.
+    /// Requests whose connection ended before the reply arrived. They may have been applied.
     pub unknown: u64,
-    /// They were queued and never sent, for example because no connection came in time.
+    /// Requests that were queued and never sent, for example because no connection came in time.
     pub unsent: u64,
-    /// The latencies of those that got a reply.
+    /// The latencies of the requests that got a reply.
     pub latency: Latency,
 }
 
@@ -112,7 +114,7 @@ impl Client {
     pub fn stats(&self) -> Stats {
         let shared = self.shared();
         let counters = &shared.counters;
-        let operations = counters.operations.iter().map(OperationStats::of);
+        let operations = counters.operations.iter().map(OperationStats::from_counters);
         Stats {
             name: shared.label.name.clone(),
             health: self.health(),
@@ -135,7 +137,7 @@ impl Client {
 }
 
 impl OperationStats {
-    fn of(counters: &OperationCounters) -> Self {
+    fn from_counters(counters: &OperationCounters) -> Self {
         Self {
             ok: counters.get(RequestOutcome::Ok),
             refused: counters.get(RequestOutcome::Refused),
@@ -176,8 +178,8 @@ impl Latency {
         self.sum
     }
 
-    /// Returns the end of each bucket, and the number of replies that were faster than that. The
-    /// ends double from 64 µs to 16.8 s. The last one is [`Duration::MAX`].
+    /// Returns each bucket's upper bound, and the number of replies that were faster than that
+    /// bound. The bounds double from 64 µs to 16.8 s. The last bound is [`Duration::MAX`].
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
         self.counts.iter().enumerate().scan(0, |so_far, (bucket, count)| {
             *so_far += count;
@@ -185,8 +187,9 @@ impl Latency {
         })
     }
 
-    /// Returns the end of the first [bucket](Self::buckets) that has this share of the replies: 0.5
-    /// for the median, 1.0 for all. Above 64 µs, that is up to twice the exact quantile.
+    /// Returns the upper bound of the first [bucket](Self::buckets) that covers this share of the
+    /// replies: 0.5 for the median, 1.0 for all. Above 64 µs, the result is up to twice the exact
+    /// quantile.
     ///
     /// Returns `None` if there was no reply, or if `share` is not between 0 and 1.
     pub fn quantile(&self, share: f64) -> Option<Duration> {

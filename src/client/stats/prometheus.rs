@@ -38,34 +38,44 @@ impl Stats {
     }
 
     /// Like [`prometheus`](Self::prometheus), for several clients, which need different names.
-    /// Their single texts cannot be joined, because the format describes each metric only once.
+    /// The clients' separate outputs cannot be concatenated, because the format describes each
+    /// metric only once.
     pub fn prometheus_of(clients: &[Self]) -> String {
         let mut page = MetricsText::default();
         for (name, help, value) in SCALAR_METRICS {
-            page.describe(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
+            page.write_header(
+                name,
+                if name.ends_with("_total") { "counter" } else { "gauge" },
+                help,
+            );
             for stats in clients {
-                page.sample(name, stats, &[], value(stats));
+                page.write_sample(name, stats, &[], value(stats));
             }
         }
-        page.describe("requests_total", "counter", "Requests that have ended.");
+        page.write_header("requests_total", "counter", "Requests that have ended.");
         for (stats, op, operation) in used_operations(clients) {
             for (outcome, count) in operation.by_outcome() {
                 let labels = [("op", op), ("outcome", outcome.name())];
-                page.sample("requests_total", stats, &labels, count);
+                page.write_sample("requests_total", stats, &labels, count);
             }
         }
         let help = "Time from sending a request to reading its reply.";
-        page.describe("request_duration_seconds", "histogram", help);
+        page.write_header("request_duration_seconds", "histogram", help);
         for (stats, op, OperationStats { latency, .. }) in used_operations(clients) {
             for (end, count) in latency.buckets() {
                 let end =
                     if end == Duration::MAX { "+Inf".into() } else { seconds(end).to_string() };
                 let labels = [("op", op), ("le", &*end)];
-                page.sample("request_duration_seconds_bucket", stats, &labels, count);
+                page.write_sample("request_duration_seconds_bucket", stats, &labels, count);
             }
             let labels = [("op", op)];
-            page.sample("request_duration_seconds_sum", stats, &labels, seconds(latency.sum()));
-            page.sample("request_duration_seconds_count", stats, &labels, latency.count());
+            page.write_sample(
+                "request_duration_seconds_sum",
+                stats,
+                &labels,
+                seconds(latency.sum()),
+            );
+            page.write_sample("request_duration_seconds_count", stats, &labels, latency.count());
         }
         page.0
     }
@@ -88,11 +98,17 @@ fn seconds(time: Duration) -> f64 {
 struct MetricsText(String);
 
 impl MetricsText {
-    fn describe(&mut self, name: &str, kind: &str, help: &str) {
+    fn write_header(&mut self, name: &str, kind: &str, help: &str) {
         let _ = writeln!(self.0, "# HELP zookeeper_{name} {help}\n# TYPE zookeeper_{name} {kind}");
     }
 
-    fn sample(&mut self, name: &str, stats: &Stats, labels: &[(&str, &str)], value: impl Display) {
+    fn write_sample(
+        &mut self,
+        name: &str,
+        stats: &Stats,
+        labels: &[(&str, &str)],
+        value: impl Display,
+    ) {
         let client = stats.name.as_deref().map(|name| ("client", name));
         let label = |(key, text): &(&str, &str)| {
             let text = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
