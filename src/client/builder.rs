@@ -20,7 +20,7 @@ use crate::client::session::SessionCredentials;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result, describe_failed_hosts, describe_refused_scheme};
 use crate::io::handoff::event::StateCallback;
-use crate::io::io_thread::{FirstFailure, Setup};
+use crate::io::io_thread::{FirstConnectionFailure, Setup};
 use crate::io::monitor::Monitor;
 use crate::io::monitor::dispatch::Monitors;
 use crate::io::when_disconnected::WhenDisconnected;
@@ -70,12 +70,12 @@ pub struct ClientBuilder {
     read_only: bool,
     forbid_writes: bool,
     shuffle: bool,
-    prefer_first: Option<Duration>,
-    expiry: ExpiryPolicy,
+    failback_interval: Option<Duration>,
+    expiry_policy: ExpiryPolicy,
     when_disconnected: WhenDisconnected,
     when_full: WhenFull,
-    in_flight: usize,
-    unsent_bytes: usize,
+    max_in_flight: usize,
+    max_unsent_bytes: usize,
     max_reply: usize,
     max_request: usize,
     merge_reads: bool,
@@ -85,7 +85,7 @@ pub struct ClientBuilder {
     tls: Option<Tls>,
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     sasl: Option<Sasl>,
-    attach: Option<SessionCredentials>,
+    session_to_attach: Option<SessionCredentials>,
     listeners: Vec<StateCallback>,
     monitors: Monitors,
     retry: RetryPolicy,
@@ -120,8 +120,9 @@ impl Client {
     /// they may belong to another ensemble by now. A new session needs a name that resolves.
     ///
     /// Servers that have lost their data refuse a client that has seen later transactions. Its
-    /// session expires after the session timeout if all hosts are behind. While a host is down,
-    /// that takes twice as long, and the leader must be among the hosts: a follower may only lag.
+    /// session expires after the session timeout if all hosts are behind. While a host is down, the
+    /// expiry takes twice as long, and the leader must be among the hosts, because a follower that
+    /// is behind may merely lag.
     ///
     /// All hosts must belong to one ensemble. The client checks that 10 s after it has connected,
     /// if its server looks standalone or a session has expired too early. It logs a warning only
@@ -144,12 +145,12 @@ impl ClientBuilder {
             read_only: false,
             forbid_writes: false,
             shuffle: true,
-            prefer_first: None,
-            expiry: ExpiryPolicy::Renew,
+            failback_interval: None,
+            expiry_policy: ExpiryPolicy::Renew,
             when_disconnected: WhenDisconnected::Wait,
             when_full: WhenFull::Wait,
-            in_flight: 65_536,
-            unsent_bytes: 64 * 1024 * 1024,
+            max_in_flight: 65_536,
+            max_unsent_bytes: 64 * 1024 * 1024,
             max_reply: 64 * 1024 * 1024,
             max_request: DEFAULT_MAX_REQUEST,
             merge_reads: true,
@@ -159,7 +160,7 @@ impl ClientBuilder {
             tls: None,
             #[cfg(any(feature = "sasl", feature = "gssapi"))]
             sasl: None,
-            attach: None,
+            session_to_attach: None,
             listeners: Vec::new(),
             monitors: Vec::new(),
             retry: RetryPolicy::none(),
@@ -184,7 +185,7 @@ impl ClientBuilder {
     /// [`zk-recipes`](crate::recipes#the-shared-thread), but not to the recipes' other threads,
     /// such as the thread of a [`Latch`](crate::recipes::Latch).
     pub fn stack_size(mut self, bytes: usize) -> Self {
-        self.stack_size = Some(bytes.max(detached::MIN_STACK));
+        self.stack_size = Some(bytes.max(detached::MIN_STACK_SIZE));
         self
     }
 
@@ -245,7 +246,7 @@ impl ClientBuilder {
 
     /// Sets what the client does when its session expires. Defaults to [`ExpiryPolicy::Renew`].
     pub fn expiry_policy(mut self, policy: ExpiryPolicy) -> Self {
-        self.expiry = policy;
+        self.expiry_policy = policy;
         self
     }
 
@@ -257,7 +258,7 @@ impl ClientBuilder {
 
     /// Sets how many requests may be in flight. Defaults to 65,536; the minimum is 1.
     pub fn max_in_flight(mut self, requests: usize) -> Self {
-        self.in_flight = requests;
+        self.max_in_flight = requests;
         self
     }
 
@@ -265,7 +266,7 @@ impl ClientBuilder {
     /// socket. Defaults to 64 MiB; the minimum is 64 KiB. The request that reaches the limit is
     /// still accepted, whatever its size.
     pub fn max_unsent_bytes(mut self, bytes: usize) -> Self {
-        self.unsent_bytes = bytes;
+        self.max_unsent_bytes = bytes;
         self
     }
 
@@ -294,9 +295,9 @@ impl ClientBuilder {
 
     /// Sets whether the client merges reads into one request. Defaults to true.
     ///
-    /// A merged read costs a server much less than a single read. So merging raises the
-    /// [throughput](crate::guide::performance) of a client with many threads, or with many
-    /// [submitted](Client::submit) reads. The client merges [`get_data`](Client::get_data) and
+    /// A read costs a server much less in a merged request than in a request of its own. So merging
+    /// raises the [throughput](crate::guide::performance) of a client with many threads, or with
+    /// many [submitted](Client::submit) reads. The client merges [`get_data`](Client::get_data) and
     /// [`get_children`](Client::get_children) if they have no watch and follow each other. Nothing
     /// else changes: all requests take effect in the order in which they were made, and each has
     /// its own result. While a request is in flight, further reads may wait a moment for others to
@@ -305,9 +306,9 @@ impl ClientBuilder {
     /// [`get_many`](Client::get_many), walks and caches also send one request per node.
     ///
     /// Any node may have grown to 1 MB, so a request has at most 31 reads, and at most 7 unless
-    /// replies have been small in the last 10 ms. In the worst case a server needs about 60 MB more
-    /// than for single reads while it builds a reply. If several reads in flight name the same
-    /// node, the server holds up to 32 extra copies of such nodes in total.
+    /// replies have been small in the last 10 ms. In the worst case, a server that builds a reply
+    /// needs about 60 MB more memory than it needs for single reads. If several reads in flight
+    /// name the same node, the server holds up to 32 extra copies of such nodes in total.
     ///
     /// In their metrics and logs, servers count merged reads as one request of the type
     /// `multiRead`, and Envoy's ZooKeeper filter counts them as decoder errors. Servers before 3.6
@@ -324,8 +325,8 @@ impl ClientBuilder {
     ///
     /// Only the leader can answer a `sync`. So a guard reports its loss in time even if its server
     /// is cut off from the leader and still answers pings, and the client moves to another server.
-    /// With false, there can be two holders until that server notices, which takes `syncLimit`
-    /// ticks.
+    /// With false, a lock can have two holders until the server notices that it is cut off, which
+    /// takes `syncLimit` ticks.
     ///
     /// A heartbeat is sent every eighth of the session timeout (1.25 s by default), and at least
     /// every 10 s. A `sync` writes nothing to the log, but the client's later requests wait for its
@@ -374,13 +375,13 @@ impl ClientBuilder {
     /// [`Client::detach`] or [`Client::session_credentials`], possibly of another process. If the
     /// session has expired, [`connect`](Self::connect) fails with [`Error::SessionExpired`].
     ///
-    /// The [session timeout](Self::session_timeout) is at most the one that the session was
-    /// [created with](SessionCredentials::timeout). **If the credentials do not contain it, do not
-    /// request a longer one.** The servers grant it, but return to the first one after a restart.
-    /// They can then give the session's locks to others while
-    /// [`Session::is_sure`](crate::Session::is_sure) returns true.
+    /// The [session timeout](Self::session_timeout) is at most the timeout that the session was
+    /// [created with](SessionCredentials::timeout). **If the credentials do not contain that
+    /// original timeout, do not request a longer timeout.** The servers grant the longer timeout,
+    /// but return to the original timeout after a restart. They can then give the session's locks
+    /// to others while [`Session::is_sure`](crate::Session::is_sure) returns true.
     pub fn attach(mut self, session: SessionCredentials) -> Self {
-        self.attach = Some(session);
+        self.session_to_attach = Some(session);
         self
     }
 
@@ -432,23 +433,27 @@ impl ClientBuilder {
     /// Up to the connect timeout.
     pub fn connect(self) -> Result<Client> {
         let limit = self.connect_timeout;
-        let is_attached = self.attach.is_some();
+        let is_attached = self.session_to_attach.is_some();
         let schemes: Vec<_> = self.auths.iter().map(|(scheme, _)| scheme.as_str()).collect();
         let refused_scheme = describe_refused_scheme(&schemes);
-        let (first, connected) = bounded(1);
-        let client = self.launch("connect", Some(first))?;
+        let (first_result, connected) = bounded(1);
+        let client = self.start_threads("connect", Some(first_result))?;
         let at = || At::new("connect", "");
         let error = match connected.recv_timeout(limit) {
             Ok(Ok(())) => return Ok(client),
-            Ok(Err(FirstFailure::AuthFailed(tried))) if tried.is_empty() => {
+            Ok(Err(FirstConnectionFailure::AuthFailed(tried))) if tried.is_empty() => {
                 Error::auth_failed(true, at()).with_cause(refused_scheme)
             }
-            Ok(Err(FirstFailure::AuthFailed(tried))) => {
+            Ok(Err(FirstConnectionFailure::AuthFailed(tried))) => {
                 let why = describe_failed_hosts(&tried).into();
                 Error::AuthFailed { why, sent: true, at: at() }
             }
-            Ok(Err(FirstFailure::Unrecoverable(tried))) => Error::Connect { tried: tried.into() },
-            Ok(Err(FirstFailure::SessionExpired)) => Error::SessionExpired { sent: true, at: at() },
+            Ok(Err(FirstConnectionFailure::Unrecoverable(tried))) => {
+                Error::Connect { tried: tried.into() }
+            }
+            Ok(Err(FirstConnectionFailure::SessionExpired)) => {
+                Error::SessionExpired { sent: true, at: at() }
+            }
             Err(RecvTimeoutError::Timeout) => client.connect_error(),
             Err(RecvTimeoutError::Disconnected) => Error::Closed { sent: false, at: at() },
         };
@@ -491,14 +496,14 @@ impl ClientBuilder {
     /// * [`Error::Start`] if the system has no threads or file descriptors left.
     #[doc(alias("start_async", "zookeeper_init"))]
     pub fn start(self) -> Result<Client> {
-        self.launch("start", None)
+        self.start_threads("start", None)
     }
 
-    /// Starts the threads. `first` receives the outcome of the first connection.
-    fn launch(
+    /// Starts the threads. `first_result` receives the outcome of the first connection.
+    fn start_threads(
         self,
         op: &'static str,
-        first: Option<Sender<Result<(), FirstFailure>>>,
+        first_result: Option<Sender<Result<(), FirstConnectionFailure>>>,
     ) -> Result<Client> {
         let invalid = |why: String| Error::invalid(op, "", why);
         let parsed = ConnectString::parse(&self.connect_string).map_err(invalid)?;
@@ -511,10 +516,10 @@ impl ClientBuilder {
             let request = AuthRequest { scheme, credential: credential.expose() };
             check_len(request.len(), self.max_request, op, "")?;
         }
-        if self.attach.as_ref().is_some_and(|session| session.id() == 0) {
+        if self.session_to_attach.as_ref().is_some_and(|session| session.id() == 0) {
             return Err(invalid("0 is not a valid session id".into()));
         }
-        let first_timeout = self.attach.as_ref().and_then(SessionCredentials::timeout);
+        let first_timeout = self.session_to_attach.as_ref().and_then(SessionCredentials::timeout);
         if first_timeout.is_some_and(|timeout| timeout.as_millis() == 0) {
             return Err(invalid("the timeout in the session's credentials is below 1 ms".into()));
         }
@@ -523,7 +528,7 @@ impl ClientBuilder {
         self.record_identities(&identities);
         let label = self.label();
         let security = self.security(parsed.is_secure, &label).map_err(invalid)?;
-        let shuffle = self.shuffle && self.prefer_first.is_none();
+        let shuffle = self.shuffle && self.failback_interval.is_none();
         let setup = Setup {
             label,
             stack_size: self.stack_size,
@@ -536,19 +541,19 @@ impl ClientBuilder {
                 max_request: self.max_request,
             },
             hosts: HostList::new(parsed.hosts, shuffle, random::generator()),
-            renew: self.expiry == ExpiryPolicy::Renew,
+            renews_session: self.expiry_policy == ExpiryPolicy::Renew,
             merge_reads: self.merge_reads,
             sync_heartbeats: self.sync_heartbeats,
             when_disconnected: self.when_disconnected,
-            in_flight: self.in_flight,
-            unsent_bytes: self.unsent_bytes,
+            max_in_flight: self.max_in_flight,
+            max_unsent_bytes: self.max_unsent_bytes,
             auths: self.auths,
             security,
-            attach: self.attach.map(|session| session.0),
-            first,
+            session_to_attach: self.session_to_attach.map(|session| session.0),
+            first_result,
             listeners: self.listeners,
             monitors: self.monitors,
-            prefer_first: self.prefer_first,
+            failback_interval: self.failback_interval,
         };
         let started = threads::start(setup);
         let (shared, threads) =

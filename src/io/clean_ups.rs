@@ -9,7 +9,7 @@ use crate::io::handoff::waiters::{Waiters, sleep_until};
 
 #[derive(Debug, Default)]
 pub(crate) struct CleanUps {
-    running: AtomicUsize,
+    running_count: AtomicUsize,
     waiters: Waiters,
 }
 
@@ -19,20 +19,20 @@ pub(crate) struct CleanUp(Arc<CleanUps>);
 
 impl CleanUps {
     pub(crate) fn begin(self: &Arc<Self>) -> CleanUp {
-        self.running.fetch_add(1, Ordering::SeqCst);
+        self.running_count.fetch_add(1, Ordering::SeqCst);
         CleanUp(self.clone())
     }
 
     /// Waits until no clean-up is running, or until `deadline`.
     pub(crate) fn wait(&self, deadline: Instant) {
-        let is_idle = || self.running.load(Ordering::SeqCst) == 0;
+        let is_idle = || self.running_count.load(Ordering::SeqCst) == 0;
         sleep_until([&self.waiters], Some(deadline), is_idle);
     }
 }
 
 impl Drop for CleanUp {
     fn drop(&mut self) {
-        if self.0.running.fetch_sub(1, Ordering::SeqCst) == 1 {
+        if self.0.running_count.fetch_sub(1, Ordering::SeqCst) == 1 {
             self.0.waiters.wake_all();
         }
     }

@@ -25,7 +25,7 @@ use crate::session::{Handover, Outcome, Request};
 #[derive(Debug)]
 pub(crate) enum Command {
     Submit(Submit),
-    /// Send the request at this time.
+    /// Send the request at the given instant, instead of now.
     Postpone(Instant, Submit),
     AddAuth {
         scheme: String,
@@ -42,7 +42,8 @@ pub(crate) enum Command {
         path: Arc<str>,
         id: WatchId,
     },
-    /// Remove watches from a path without a request to the server. The answer is their number.
+    /// Remove watches from a path without a request to the server. The answer is the number of
+    /// removed watches.
     EndWatches {
         path: String,
         watcher_type: WatcherType,
@@ -59,7 +60,7 @@ pub(crate) enum Command {
     /// Return each host that has failed, with its last failure.
     FailedHosts(Sender<Vec<FailedHost>>),
     Resolved(Host, Result<Vec<SocketAddr>, String>),
-    /// The certificates and tickets for a connection attempt are ready, or have failed.
+    /// The result of loading the certificates and the Kerberos ticket for a connection attempt.
     Prepared {
         id: usize,
         address: SocketAddr,
@@ -77,7 +78,8 @@ pub(crate) enum Command {
         pin: Option<u64>,
         answer: Question<Handover>,
     },
-    /// End the client but not the session, which the client has only borrowed from another client.
+    /// End the client, but leave the session open: this client has only borrowed it from another
+    /// client.
     Leave,
     Close {
         deadline: Instant,
@@ -93,7 +95,8 @@ pub(crate) struct SubscriberId(pub(crate) u64);
 pub(crate) struct Submit {
     pub(crate) request: Request<Completion, Sink>,
     pub(crate) epoch: u64,
-    /// The pipeline that the request belongs to, until the request is passed to the session.
+    /// The request's pipeline. `None` if there is no pipeline, or if a lost connection has returned
+    /// the request unsent.
     pub(crate) pipeline: Option<Arc<Pipeline>>,
 }
 
@@ -121,15 +124,16 @@ impl Submit {
 /// Where the events of a watch go.
 #[derive(Clone, Debug)]
 pub(crate) enum Sink {
-    /// To the callback that the event thread has for the watch's id.
+    /// To the watch's callback, which the event thread looks up by the watch's id.
     Callback {
         /// Whether the callback also gets the states of the session.
         wants_states: bool,
     },
     /// Directly into the queue of a watch handle, so that a slow callback cannot delay the events.
     Handle(WatchEventSender),
-    /// To the callback. The sender's queue gets no event, but ends with the watch. So other threads
-    /// can see that a one-shot watch has fired, even before its callback runs.
+    /// To the callback, like `Callback`. The queue of `_sender` gets no events, but closes when the
+    /// watch ends. So other threads can see that a one-shot watch has fired, even before its
+    /// callback runs.
     TrackedCallback { _sender: WatchEventSender },
 }
 

@@ -11,10 +11,10 @@ pub(crate) fn spawn(
     shared: Arc<Shared>,
     run: impl FnOnce(&Shared) + Send + 'static,
 ) -> io::Result<()> {
-    let stack_size = shared.stack_size.unwrap_or(MIN_STACK);
+    let stack_size = shared.stack_size.unwrap_or(MIN_STACK_SIZE);
     let builder = thread::Builder::new().name(name.into()).stack_size(stack_size);
     builder.spawn(move || run(&shared)).map(drop)
 }
 
-/// Enough for a TLS handshake and for the Kerberos library.
-pub(crate) const MIN_STACK: usize = 1024 * 1024;
+/// A stack of this many bytes is enough for a TLS handshake and for the Kerberos library.
+pub(crate) const MIN_STACK_SIZE: usize = 1024 * 1024;

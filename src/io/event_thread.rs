@@ -6,8 +6,8 @@
 //! session alive.
 //!
 //! The queue is unbounded, so the IO thread never waits for user code and never drops an event.
-//! [`Event::Last`] ends the thread. A disconnect of the channel cannot end it, because client
-//! handles hold senders too.
+//! [`Event::Last`] ends the thread. The thread cannot wait for the channel to disconnect instead,
+//! because client handles hold senders too.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,10 +20,10 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 /// Runs until [`Event::Last`].
 pub(crate) fn run(events: &Receiver<Event>, label: &Label) {
-    run_repeating(events, label, REPEAT_INTERVAL);
+    run_with_repeat_interval(events, label, REPEAT_INTERVAL);
 }
 
-fn run_repeating(events: &Receiver<Event>, label: &Label, interval: Duration) {
+fn run_with_repeat_interval(events: &Receiver<Event>, label: &Label, interval: Duration) {
     let mut watches: HashMap<WatchId, WatchCallback> = HashMap::new();
     let mut listeners: Vec<(ListenerId, StateCallback)> = Vec::new();
     let mut repeated: Vec<Box<dyn FnMut() -> bool + Send>> = Vec::new();
@@ -32,7 +32,7 @@ fn run_repeating(events: &Receiver<Event>, label: &Label, interval: Duration) {
         if !repeated.is_empty() && Instant::now() >= repeat_at {
             repeated.retain_mut(|run| {
                 let mut should_repeat = false;
-                guarded(label, "repeated task", || should_repeat = run());
+                catch_panic(label, "repeated task", || should_repeat = run());
                 should_repeat
             });
             repeat_at = Instant::now() + interval;
@@ -53,31 +53,31 @@ fn run_repeating(events: &Receiver<Event>, label: &Label, interval: Duration) {
             }
             Event::Fire { id, event, last: true } => {
                 if let Some(mut callback) = watches.remove(&id) {
-                    guarded(label, "watch callback", move || callback(event));
+                    catch_panic(label, "watch callback", move || callback(event));
                 }
             }
             Event::Fire { id, event, last: false } => {
                 if let Some(callback) = watches.get_mut(&id) {
-                    guarded(label, "watch callback", || callback(event));
+                    catch_panic(label, "watch callback", || callback(event));
                 }
             }
             Event::Forget(id) => {
                 let callback = watches.remove(&id);
-                guarded(label, "drop of a watch callback", move || drop(callback));
+                catch_panic(label, "drop of a watch callback", move || drop(callback));
             }
             Event::Complete { run, outcome } => {
-                guarded(label, "completion", move || run.run(outcome))
+                catch_panic(label, "completion", move || run.run(outcome))
             }
             Event::Listen(id, callback) => listeners.push((id, callback)),
             Event::Unlisten(id) => {
                 if let Some(at) = listeners.iter().position(|(known, _)| *known == id) {
                     let listener = listeners.remove(at);
-                    guarded(label, "drop of a state listener", move || drop(listener));
+                    catch_panic(label, "drop of a state listener", move || drop(listener));
                 }
             }
             Event::State(state) => {
                 for (_, listener) in &mut listeners {
-                    guarded(label, "state listener", || listener(state));
+                    catch_panic(label, "state listener", || listener(state));
                 }
             }
             Event::Repeat(run) => {
@@ -86,24 +86,26 @@ fn run_repeating(events: &Receiver<Event>, label: &Label, interval: Duration) {
                 }
                 repeated.push(run);
             }
-            Event::Warn(line) => guarded(label, "logger", || client_log!(Warn, label, "{line}")),
-            Event::Run(run) => guarded(label, "monitor", run),
+            Event::Warn(line) => {
+                catch_panic(label, "logger", || client_log!(Warn, label, "{line}"))
+            }
+            Event::Run(run) => catch_panic(label, "monitor", run),
             Event::Last => break,
         }
     }
-    guarded(label, "drop of callbacks", move || drop((watches, listeners, repeated)));
-    // Events after the end are dropped here too, rather than with the last sender on a user's
-    // thread.
+    catch_panic(label, "drop of callbacks", move || drop((watches, listeners, repeated)));
+    // Drop the events behind `Event::Last` here too. Otherwise a user's thread would drop them
+    // together with the last sender.
     for late in events.try_iter() {
-        guarded(label, "drop of a late event", move || drop(late));
+        catch_panic(label, "drop of a late event", move || drop(late));
     }
 }
 
-/// Runs user code, so that a panic does not prevent later callbacks. The default panic hook has
-/// already printed the message. With `panic = "abort"` the process ends.
-pub(crate) fn guarded(label: &Label, what: &str, run: impl FnOnce()) {
+/// Runs user code and catches its panic, so that later callbacks still run. The default panic hook
+/// has already printed the message. With `panic = "abort"` the process ends.
+pub(crate) fn catch_panic(label: &Label, what: &str, run: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(run)) {
-        // The payload is a user's value, and its drop may panic again. So may the logger.
+        // The payload is a user's value, and its drop may panic again. The logger may panic too.
         let _ = catch_unwind(AssertUnwindSafe(move || drop(payload)));
         let log_panic = || client_log!(Warn, label, "a {what} panicked; the client continues");
         let _ = catch_unwind(AssertUnwindSafe(log_panic));
@@ -206,8 +208,9 @@ mod tests {
         const INTERVAL: Duration = Duration::from_millis(20);
         for is_busy in [false, true] {
             let (queue, events) = unbounded();
-            let thread =
-                std::thread::spawn(move || run_repeating(&events, &Label::default(), INTERVAL));
+            let thread = std::thread::spawn(move || {
+                run_with_repeat_interval(&events, &Label::default(), INTERVAL)
+            });
             // The first interval starts with the first task.
             std::thread::sleep(2 * INTERVAL);
             let start = Instant::now();

@@ -1,4 +1,4 @@
-//! The log targets of the lines whose target is not their module path. Users filter by them.
+//! The log targets that differ from a module path. Users filter the log by these targets.
 
 /// A connection was lost, no server can be reached, or the servers refuse the client's identity.
 pub(crate) const OUTAGE: &str = "zookeeper_blocking::io::outage";

@@ -27,7 +27,7 @@ pub(crate) use client_log;
 #[derive(Debug, Default)]
 pub(crate) struct Label {
     pub(crate) name: Option<String>,
-    /// 0 without a session. Only the IO thread changes it.
+    /// The current session's id, or 0 if there is no session. Only the IO thread changes the id.
     session_id: AtomicI64,
 }
 

@@ -7,9 +7,10 @@
 //!     └────── slots ◀───────┘  the session and its watches
 //! ```
 //!
-//! The IO thread never waits for other threads: slots and queues accept its data without blocking.
-//! The queues are unbounded. [`handoff::in_flight_limit`] limits the requests before they are
-//! queued, and only the server limits the events.
+//! The IO thread never waits for other threads: slots and queues accept its replies and events
+//! without blocking. The queues are unbounded. [`handoff::in_flight_limit`] limits the requests
+//! before they are queued. The client does not limit the events: it queues all that the server
+//! sends.
 //!
 //! | question | file |
 //! |---|---|
@@ -18,7 +19,7 @@
 //! | where do the recipes' background tasks run? | [`task_thread`]; they wait in [`task_queue`] |
 //! | where does work run that may block, such as a name lookup? | [`detached`] |
 //! | what can callers ask of the IO thread? | [`command`] |
-//! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep` in `io_thread/commands.rs` |
+//! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep_callbacks` in `io_thread/commands.rs` |
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |
 //! | how is a connection opened? | [`net`]; TLS and SASL: [`security`](crate::security) |
 //! | what does a log line begin with? | [`logging`] |

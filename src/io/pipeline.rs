@@ -12,15 +12,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// See the [module](self). Written only by the IO thread.
 #[derive(Debug, Default)]
 pub(crate) struct Pipeline {
-    /// The number of the connection, 0 until the first request is sent, or [`BROKEN`].
-    connection: AtomicU64,
+    /// The sequence number of the pipeline's connection. It is 0 until the first request is sent,
+    /// and [`BROKEN`] once the pipeline is broken.
+    connection_number: AtomicU64,
 }
 
 impl Pipeline {
-    /// Whether the pipeline's requests may be sent on the connection with this number. `None` means
-    /// that there is no connection.
+    /// Whether the pipeline's requests may be sent on the connection with this sequence number.
+    /// `connection` is `None` while the client has no connection.
     pub(crate) fn may_use(&self, connection: Option<u64>) -> bool {
-        match self.connection.load(Ordering::Relaxed) {
+        match self.connection_number.load(Ordering::Relaxed) {
             0 => true,
             bound => connection == Some(bound),
         }
@@ -28,14 +29,14 @@ impl Pipeline {
 
     /// Binds the pipeline to the connection on which one of its requests is sent.
     pub(crate) fn bind(&self, connection: u64) {
-        self.connection.store(connection, Ordering::Relaxed);
+        self.connection_number.store(connection, Ordering::Relaxed);
     }
 
     /// Breaks the pipeline, because one of its requests will never be sent.
     pub(crate) fn mark_broken(&self) {
-        self.connection.store(BROKEN, Ordering::Relaxed);
+        self.connection_number.store(BROKEN, Ordering::Relaxed);
     }
 }
 
-/// No connection has this number.
+/// Marks a broken pipeline. No connection has this sequence number.
 const BROKEN: u64 = u64::MAX;

@@ -3,14 +3,14 @@
 //! Everything that depends on a session shares one [`SessionLease`]. The IO thread ends the lease
 //! when a server reports that the session has expired, when the client closes, or when the session
 //! *may* have expired: no request sent within the last session timeout was answered. The local
-//! clock decides this last case, without a server. It ends the lease early by a [`margin`], before
-//! a server can give the session's locks to another client.
+//! clock decides this last case, without a server. The lease then ends a [`margin`] before the
+//! timeout, so before a server can give the session's locks to another client.
 //!
 //! A follower that is cut off from its leader keeps answering reads and pings until it notices
 //! (`syncLimit` ticks), while the leader expires the session. So while the lease is in use, only
 //! replies that come from the leader extend it, and the heartbeat is a `sync`. A leader that is cut
-//! off answers a `sync` too. That is safe: it steps down by the time its followers give up on it,
-//! and the next leader restarts each session's timeout.
+//! off answers a `sync` too. That is safe: such a leader steps down by the time its followers stop
+//! waiting for it, and the next leader restarts each session's timeout.
 //!
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old lease remains lost.
@@ -42,8 +42,9 @@ pub enum Loss {
     /// servers have lost it. Another client may be the holder already. Only guards report this.
     #[error("the holder's node was deleted")]
     NodeDeleted,
-    /// The [`Latch`](crate::recipes::Latch) of this leadership was closed or dropped. It resigns
-    /// when its listener returns, and until then this loss lets no other candidate lead.
+    /// The [`Latch`](crate::recipes::Latch) of this leadership was closed or dropped. The latch
+    /// resigns when its listener returns. Until then, this loss does not pass the leadership to
+    /// another candidate.
     #[error("the latch was closed")]
     LatchClosed,
 }
@@ -56,11 +57,11 @@ pub(crate) struct SessionLease {
     pub(crate) waiters: Waiters,
 }
 
-/// The IO thread's end of the lease. Dropping it ends the lease.
+/// The IO thread's handle to the lease. Dropping the handle ends the lease.
 #[derive(Debug, Default)]
-pub(crate) struct LeaseEnd(pub(crate) Arc<SessionLease>);
+pub(crate) struct LeaseGuard(pub(crate) Arc<SessionLease>);
 
-impl Drop for LeaseEnd {
+impl Drop for LeaseGuard {
     fn drop(&mut self) {
         // If no loss is recorded, the IO thread has died.
         self.0.lose(Loss::Closed);
@@ -89,14 +90,14 @@ impl SessionLease {
     }
 }
 
-/// Returns how long before the end of the session timeout the session counts as lost.
+/// Returns the safety margin: the session counts as lost this long before its timeout ends.
 ///
-/// The leader decides when a session expires. It learns of this client's requests when it pings the
-/// server that the client is connected to, which is at most half a tick later. A session timeout is
-/// at least two ticks, unless the servers are configured otherwise (`minSessionTimeout`). If that
+/// The leader decides when a session expires. It learns of this client's requests only when it
+/// pings the client's server, at most half a tick after a request. A session timeout is at least
+/// two ticks, unless the servers are configured otherwise (`minSessionTimeout`). If the client's
 /// server dies before it has reported the requests, the leader therefore starts counting up to a
-/// quarter of the timeout earlier than the client does.
-/// A smaller margin lets the leader expire the session first when a follower dies.
+/// quarter of the timeout earlier than the client does. A smaller margin lets the leader expire the
+/// session first when a follower dies.
 ///
 /// Observers that connect through a follower (`observerMasterPort`) report in two such steps, so
 /// their clients need a session timeout of four ticks.

@@ -1,5 +1,5 @@
 //! The data that the threads of one client share: queues, a few published values, and the number of
-//! requests.
+//! requests in flight.
 //!
 //! The IO thread publishes the session's state. Callers update the counters. A request takes no
 //! lock here, unless it has to wait for an in-flight permit.
@@ -33,26 +33,27 @@ use crate::session::counters::Counters;
 use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 
-/// Shared by handles, watches, guards and the two threads.
+/// Shared by handles, watches, guards, the IO thread and the event thread.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) requests: Sender<Command>,
     pub(crate) events: Sender<Event>,
     waker: mio::Waker,
     wake_flag: WakeFlag,
-    /// The epoch, shifted by 8 bits, and the state, so that both are read at once.
-    word: AtomicU64,
+    /// The session's state in the low 8 bits, and its epoch in the higher bits, so that one load
+    /// reads both.
+    packed_epoch_and_state: AtomicU64,
     /// A copy of the state, with the time at which the state began.
-    since: Mutex<(SessionState, Instant)>,
+    state_and_start_time: Mutex<(SessionState, Instant)>,
     session_id: AtomicI64,
     last_zxid: AtomicI64,
     timeout_ms: AtomicU64,
-    /// The time until which the session is certainly valid, in nanoseconds since `origin`; 0 if
+    /// The time until which the session is certainly valid, in nanoseconds since `created_at`; 0 if
     /// there is no such time.
     lease_until: AtomicU64,
-    watches: AtomicUsize,
-    /// The number of requests of recipes that were abandoned after they were sent, and that the
-    /// server may not have processed yet.
+    watch_count: AtomicUsize,
+    /// The number of requests that recipes have sent and then abandoned. The server may not have
+    /// processed these requests yet.
     pub(crate) abandoned_in_flight: AtomicUsize,
     /// Woken when the state or the epoch changes, and when `abandoned_in_flight` falls.
     pub(crate) waiters: Waiters,
@@ -60,7 +61,7 @@ pub(crate) struct Shared {
     pub(crate) tasks: TaskQueue,
     pub(crate) connect_hooks: ConnectHooks,
     pub(crate) registry: Registry,
-    origin: Instant,
+    created_at: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
     /// The stack size of all threads, if the user has chosen a size.
@@ -72,19 +73,19 @@ pub(crate) struct Shared {
     pub(crate) holdings: Holdings,
     pub(crate) group: GroupWait,
     next_id: AtomicU64,
-    /// An epoch, shifted by 8 bits, and one bit for each feature that the servers of that session
-    /// lack.
-    missing: AtomicU64,
-    pid: u32,
-    /// Whether a server has confirmed the end of the session, or there was no session to end.
+    /// The low 8 bits have one bit for each feature that the servers lack. The higher bits hold the
+    /// epoch of the session in which that was found.
+    missing_features: AtomicU64,
+    creator_pid: u32,
+    /// True if a server has confirmed the end of the session, or if there was no session to end.
     session_ended: AtomicBool,
     /// The sequence number of the last established connection.
-    connection: AtomicU64,
+    connection_number: AtomicU64,
     server: Mutex<Option<ConnectedServer>>,
     /// Why there is no connection, for the errors of calls. `None` if no host has failed.
-    outage: Mutex<Option<Arc<str>>>,
+    outage_reason: Mutex<Option<Arc<str>>>,
     /// Why the client last lost a connection or a session.
-    failure: Mutex<Option<Arc<str>>>,
+    last_failure: Mutex<Option<Arc<str>>>,
     /// The lease of the current session. While there is no session, this is an ended lease.
     lease: Mutex<Arc<SessionLease>>,
     /// Each `Session` holds a clone, so the reference count shows whether the lease is in use.
@@ -103,7 +104,7 @@ pub(crate) struct ConnectedServer {
     pub(crate) address: Option<SocketAddr>,
 }
 
-/// The request could not be queued because the IO thread has ended.
+/// The command could not be queued because the IO thread has ended.
 #[derive(Debug)]
 pub(crate) struct IoThreadEnded;
 
@@ -122,20 +123,22 @@ impl Shared {
             events,
             waker,
             wake_flag: WakeFlag::new(),
-            word: AtomicU64::new(1 << 8 | u64::from(SessionState::Connecting.as_u8())),
-            since: Mutex::new((SessionState::Connecting, Instant::now())),
+            packed_epoch_and_state: AtomicU64::new(
+                1 << 8 | u64::from(SessionState::Connecting.as_u8()),
+            ),
+            state_and_start_time: Mutex::new((SessionState::Connecting, Instant::now())),
             session_id: AtomicI64::new(0),
             last_zxid: AtomicI64::new(0),
             timeout_ms: AtomicU64::new(0),
             lease_until: AtomicU64::new(0),
-            watches: AtomicUsize::new(0),
+            watch_count: AtomicUsize::new(0),
             abandoned_in_flight: AtomicUsize::new(0),
             waiters: Waiters::default(),
             clean_ups: Arc::default(),
             tasks: TaskQueue::default(),
             connect_hooks: ConnectHooks::default(),
             registry: Registry::default(),
-            origin: Instant::now(),
+            created_at: Instant::now(),
             in_flight_limit,
             security,
             stack_size: None,
@@ -145,13 +148,13 @@ impl Shared {
             holdings: Holdings::default(),
             group: GroupWait::default(),
             next_id: AtomicU64::new(1),
-            missing: AtomicU64::new(0),
-            pid: std::process::id(),
+            missing_features: AtomicU64::new(0),
+            creator_pid: std::process::id(),
             session_ended: AtomicBool::new(false),
-            connection: AtomicU64::new(0),
+            connection_number: AtomicU64::new(0),
             server: Mutex::new(None),
-            outage: Mutex::new(None),
-            failure: Mutex::new(None),
+            outage_reason: Mutex::new(None),
+            last_failure: Mutex::new(None),
             lease: Mutex::new(Arc::new(SessionLease::ended(Loss::Silence))),
             lease_users: Arc::default(),
             io_done,
@@ -184,7 +187,7 @@ impl Shared {
         Question::round_trip(deadline, |question| self.command(command(question)))
     }
 
-    /// Wakes the IO thread if it has announced that it sleeps.
+    /// Wakes the IO thread if it is asleep or about to sleep.
     fn wake(&self) {
         self.wake_flag.wake(|| {
             // This fails only if the descriptor is closed, and then the IO thread has ended too.
@@ -197,27 +200,27 @@ impl Shared {
         self.wake_flag.may_sleep(|| queue.is_empty())
     }
 
-    pub(crate) fn awake(&self) {
-        self.wake_flag.awake();
+    pub(crate) fn mark_awake(&self) {
+        self.wake_flag.mark_awake();
     }
 
     pub(crate) fn publish(&self, epoch: u64, state: SessionState) {
-        // Store the word under the lock, so that a thread that has seen the new state in `word` or
-        // in `since` finds it in both.
-        let mut since = self.since.lock();
+        // Store the atomic word under the lock, so that a thread that has seen the new state in one
+        // copy also finds it in the other copy.
+        let mut since = self.state_and_start_time.lock();
         *since = (state, Instant::now());
-        self.word.store(epoch << 8 | u64::from(state.as_u8()), Ordering::SeqCst);
+        self.packed_epoch_and_state.store(epoch << 8 | u64::from(state.as_u8()), Ordering::SeqCst);
         drop(since);
         self.waiters.wake_all();
     }
 
     pub(crate) fn state_and_since(&self) -> (SessionState, Instant) {
-        *self.since.lock()
+        *self.state_and_start_time.lock()
     }
 
     /// Returns the epoch of the session and its state, read atomically.
     pub(crate) fn epoch_and_state(&self) -> (u64, SessionState) {
-        let word = self.word.load(Ordering::SeqCst);
+        let word = self.packed_epoch_and_state.load(Ordering::SeqCst);
         (word >> 8, SessionState::from_u8((word & 0xff) as u8))
     }
 
@@ -237,9 +240,9 @@ impl Shared {
 
     pub(crate) fn publish_progress(&self, zxid: i64, lease: Option<Instant>, watches: usize) {
         self.last_zxid.store(zxid, Ordering::Release);
-        self.watches.store(watches, Ordering::Release);
+        self.watch_count.store(watches, Ordering::Release);
         let nanos = lease.map_or(0, |until| {
-            let since = until.saturating_duration_since(self.origin);
+            let since = until.saturating_duration_since(self.created_at);
             u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
         });
         self.lease_until.store(nanos, Ordering::Release);
@@ -250,25 +253,25 @@ impl Shared {
     }
 
     pub(crate) fn watch_count(&self) -> usize {
-        self.watches.load(Ordering::Acquire)
+        self.watch_count.load(Ordering::Acquire)
     }
 
     /// Returns the time until which the servers cannot have expired the session.
     pub(crate) fn lease_until(&self) -> Option<Instant> {
         match self.lease_until.load(Ordering::Acquire) {
             0 => None,
-            nanos => Some(self.origin + Duration::from_nanos(nanos)),
+            nanos => Some(self.created_at + Duration::from_nanos(nanos)),
         }
     }
 
-    /// Called before the state is published, so a thread that sees a new connection also sees its
-    /// number.
+    /// Publishes the connection's sequence number. Call this before the state is published, so that
+    /// a thread that sees the new state also sees the new number.
     pub(crate) fn publish_connection(&self, number: u64) {
-        self.connection.store(number, Ordering::Release);
+        self.connection_number.store(number, Ordering::Release);
     }
 
     pub(crate) fn connection(&self) -> u64 {
-        self.connection.load(Ordering::Acquire)
+        self.connection_number.load(Ordering::Acquire)
     }
 
     pub(crate) fn publish_server(&self, server: Option<ConnectedServer>) {
@@ -280,19 +283,19 @@ impl Shared {
     }
 
     pub(crate) fn publish_outage(&self, why: Option<Arc<str>>) {
-        *self.outage.lock() = why;
+        *self.outage_reason.lock() = why;
     }
 
     pub(crate) fn outage(&self) -> Option<Arc<str>> {
-        self.outage.lock().clone()
+        self.outage_reason.lock().clone()
     }
 
     pub(crate) fn publish_failure(&self, why: impl Into<Arc<str>>) {
-        *self.failure.lock() = Some(why.into());
+        *self.last_failure.lock() = Some(why.into());
     }
 
     pub(crate) fn failure(&self) -> Option<Arc<str>> {
-        self.failure.lock().clone()
+        self.last_failure.lock().clone()
     }
 
     pub(crate) fn publish_lease(&self, lease: Arc<SessionLease>) {
@@ -303,7 +306,7 @@ impl Shared {
         self.lease.lock().clone()
     }
 
-    /// Whether a guard, or another handle of a session, exists.
+    /// Whether any `Session` handle exists, for example inside a guard.
     pub(crate) fn is_lease_in_use(&self) -> bool {
         Arc::strong_count(&self.lease_users) > 1
     }
@@ -322,19 +325,19 @@ impl Shared {
 
     /// Publishes the features that the servers lack. Called before a server's `Unimplemented` is
     /// delivered, so that the caller of that request sees the feature as missing.
-    pub(crate) fn publish_missing(&self, epoch: u64, features: u8) {
-        self.missing.store(epoch << 8 | u64::from(features), Ordering::Release);
+    pub(crate) fn publish_missing_features(&self, epoch: u64, features: u8) {
+        self.missing_features.store(epoch << 8 | u64::from(features), Ordering::Release);
     }
 
     pub(crate) fn lacks_feature(&self, feature: ServerFeature, epoch: u64) -> bool {
-        let word = self.missing.load(Ordering::Acquire);
+        let word = self.missing_features.load(Ordering::Acquire);
         word >> 8 == epoch && word & feature as u64 != 0
     }
 
-    /// Whether this process was forked from the one that created the client, so that it has no IO
-    /// thread.
+    /// Whether this process is a fork of the process that created the client. A forked child has no
+    /// IO thread.
     pub(crate) fn is_forked(&self) -> bool {
-        std::process::id() != self.pid
+        std::process::id() != self.creator_pid
     }
 
     /// Like [`is_forked`](Self::is_forked), but cheap enough for every call. `now` is the start of
@@ -345,27 +348,27 @@ impl Shared {
     /// threads. So a thread that was in this process less than 10 µs ago is still in this process.
     pub(crate) fn is_forked_at(&self, now: Instant) -> bool {
         let was_checked = LAST_FORK_CHECK.get().is_some_and(|(client, at)| {
-            client == self.address() && now.saturating_duration_since(at) < MIN_FORK_DURATION
+            client == self.memory_address() && now.saturating_duration_since(at) < MIN_FORK_DURATION
         });
         if was_checked || !self.is_forked() {
-            LAST_FORK_CHECK.set(Some((self.address(), now)));
+            LAST_FORK_CHECK.set(Some((self.memory_address(), now)));
             return false;
         }
         true
     }
 
-    /// Records that the IO thread has just answered the calling thread, so that both are in the
-    /// same process.
+    /// Records that the IO thread has just answered the calling thread. That proves that the caller
+    /// is not in a forked child.
     pub(crate) fn note_answered(&self) {
-        LAST_FORK_CHECK.set(Some((self.address(), Instant::now())));
+        LAST_FORK_CHECK.set(Some((self.memory_address(), Instant::now())));
     }
 
-    fn address(&self) -> usize {
+    fn memory_address(&self) -> usize {
         std::ptr::from_ref(self).addr()
     }
 
-    /// Waits until the IO thread has ended, and with `events_too` also the event thread. Returns
-    /// false at `deadline`.
+    /// Waits until the IO thread has ended. If `events_too` is true, also waits for the event
+    /// thread. Returns false at `deadline`.
     pub(crate) fn wait_ended(&self, deadline: Instant, events_too: bool) -> bool {
         use crossbeam_channel::RecvTimeoutError::Timeout;
         if self.io_done.recv_deadline(deadline) == Err(Timeout) {
@@ -376,8 +379,8 @@ impl Shared {
 }
 
 thread_local! {
-    /// The time at which the thread was last known to be in the process of a client, and the
-    /// client's address.
+    /// The memory address of a client's `Shared`, and the last time at which this thread was known
+    /// to be in that client's process.
     static LAST_FORK_CHECK: Cell<Option<(usize, Instant)>> = const { Cell::new(None) };
 }
 

@@ -15,7 +15,8 @@ use crate::io::handoff::waiters::{Schedule, Waiters};
 
 /// The work of a task.
 pub(crate) trait TaskBody: Send {
-    /// Takes one short turn. Returns the deadline for the next turn, or `None` if the task has ended.
+    /// Takes one short turn. Returns the deadline for the next turn, or `None` if the task has
+    /// ended.
     fn take_turn(&mut self, own: &Arc<TaskEntry>) -> Option<Deadline>;
 }
 
@@ -43,7 +44,8 @@ pub(crate) struct TaskEntry {
 
 pub(super) enum TaskState {
     Waiting(Box<dyn TaskBody>),
-    /// The task is in its turn. If it is closed now, it counts as a clean-up until it has ended.
+    /// The task is in its turn. A close during the turn stores a [`CleanUp`] here, so that `detach`
+    /// waits until the task has ended.
     Running(Option<CleanUp>),
     Ended,
 }

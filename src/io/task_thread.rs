@@ -30,12 +30,12 @@ use crate::session::state::SessionState;
 #[derive(Default)]
 pub(crate) struct TaskThread {
     /// The tasks by id, each with the deadline for its next turn.
-    all: BTreeMap<u64, (Arc<TaskEntry>, Deadline)>,
+    tasks: BTreeMap<u64, (Arc<TaskEntry>, Deadline)>,
     timers: BTreeSet<(Instant, u64)>,
 }
 
 impl TaskThread {
-    /// Adds a task of the client `shared`, and starts the thread if there is none.
+    /// Adds a task to the client's queue, and starts the task thread if it is not running.
     pub(crate) fn add(shared: &Arc<Shared>, task: Box<dyn TaskBody>) -> io::Result<Arc<TaskEntry>> {
         let entry = Arc::new(TaskEntry {
             id: shared.next_id(),
@@ -70,12 +70,12 @@ impl TaskThread {
         loop {
             let mark = SessionMark::of(shared);
             if std::mem::replace(&mut seen, mark) != mark {
-                self.all.values().for_each(|(entry, _)| entry.wake());
+                self.tasks.values().for_each(|(entry, _)| entry.wake());
             }
-            self.wake_due();
+            self.wake_due_tasks();
             let mut queue = shared.tasks.0.lock();
             let next = queue.ready.pop_front();
-            if next.is_none() && self.all.is_empty() {
+            if next.is_none() && self.tasks.is_empty() {
                 queue.thread = None;
                 return;
             }
@@ -91,21 +91,21 @@ impl TaskThread {
         }
     }
 
-    fn wake_due(&mut self) {
+    fn wake_due_tasks(&mut self) {
         let now = Instant::now();
         while let Some(&(_, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.timers.pop_first();
-            self.all.get(&id).iter().for_each(|(entry, _)| entry.wake());
+            self.tasks.get(&id).iter().for_each(|(entry, _)| entry.wake());
         }
     }
 
     fn give_turn(&mut self, entry: Arc<TaskEntry>) {
-        if let Some((_, Deadline(Some(at)))) = self.all.remove(&entry.id) {
+        if let Some((_, Deadline(Some(at)))) = self.tasks.remove(&entry.id) {
             self.timers.remove(&(at, entry.id));
         }
         if let Some(next) = entry.take_turn() {
             self.timers.extend(next.0.map(|at| (at, entry.id)));
-            self.all.insert(entry.id, (entry, next));
+            self.tasks.insert(entry.id, (entry, next));
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let (io_alive, io_done) = crossbeam_channel::bounded::<()>(0);
     let (event_alive, event_done) = crossbeam_channel::bounded::<()>(0);
     let in_flight_limit =
-        InFlightLimit::new(setup.in_flight, setup.unsent_bytes.max(MIN_REPORTED_BYTES));
+        InFlightLimit::new(setup.max_in_flight, setup.max_unsent_bytes.max(MIN_REPORTED_BYTES));
     let mut shared = Shared::new(
         requests,
         events.clone(),
@@ -46,7 +46,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     );
     shared.stack_size = setup.stack_size;
     let label = setup.label.clone();
-    label.set_session_id(setup.attach.as_ref().map_or(0, |session| session.id));
+    label.set_session_id(setup.session_to_attach.as_ref().map_or(0, |session| session.id));
     let monitors = Arc::new(std::mem::take(&mut setup.monitors));
     if !monitors.is_empty() {
         shared.monitor = Some(Dispatcher::new(&monitors, events.clone(), label.clone()));
@@ -69,7 +69,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     }
     let event = thread_builder("zk-event").spawn(move || {
         event_thread::run(&event_queue, &label);
-        event_thread::guarded(&label, "drop of a monitor", move || drop(monitors));
+        event_thread::catch_panic(&label, "drop of a monitor", move || drop(monitors));
         drop(event_queue);
         drop(event_alive);
     })?;

@@ -10,13 +10,13 @@ use crate::io::handoff::slot::{Abandoned, Slot, WaitPolicy, Wake};
 use crate::session::{Failure, Outcome};
 use crossbeam_channel::Sender;
 
-struct Closure<F> {
+struct ClosureCallback<F> {
     run: F,
     deadline: Option<Instant>,
     events: Option<Sender<Event>>,
 }
 
-impl<F: FnOnce(Outcome) + Send> Callback for Closure<F> {
+impl<F: FnOnce(Outcome) + Send> Callback for ClosureCallback<F> {
     fn deadline(&self) -> Option<Instant> {
         self.deadline
     }
@@ -57,14 +57,14 @@ impl Completion {
         events: Sender<Event>,
     ) -> Self {
         let events = Some(events);
-        Self(Some(Slot::with_callback(Box::new(Closure { run, deadline, events }))))
+        Self(Some(Slot::with_callback(Box::new(ClosureCallback { run, deadline, events }))))
     }
 
     /// Creates a completion for a callback that is called on the IO thread itself, so that no
     /// user's callback can delay it. It must not block, and must not call or drop anything that
     /// belongs to the user.
     pub(crate) fn on_io_thread(run: impl FnOnce(Outcome) + Send + 'static) -> Self {
-        let callback = Closure { run, deadline: None, events: None };
+        let callback = ClosureCallback { run, deadline: None, events: None };
         Self(Some(Slot::with_callback(Box::new(callback))))
     }
 
@@ -115,8 +115,8 @@ impl Completion {
         self.0.as_ref().filter(|slot| slot.has_callback())?.callback_deadline()
     }
 
-    /// Delivers the outcome. A callback gets it at once. For a waiting thread, the result says how
-    /// to wake the thread.
+    /// Delivers the outcome. A callback gets it at once. If a thread waits for the outcome, the
+    /// returned [`Wake`] says how to wake that thread.
     pub(crate) fn complete(mut self, outcome: Outcome) -> Result<Wake, Abandoned> {
         // If the callback has timed out, it was already called.
         let Some(slot) = self.0.take() else { return Err(Abandoned) };
@@ -129,8 +129,8 @@ impl Completion {
         }
     }
 
-    /// Times a callback out if its deadline has passed, and returns whether it did. A later reply
-    /// is ignored.
+    /// If the callback's deadline has passed, delivers a timeout to the callback and returns true.
+    /// A later reply is ignored.
     pub(crate) fn expire(&mut self, now: Instant) -> bool {
         let Some(slot) = self.0.as_ref().filter(|slot| slot.has_callback()) else { return false };
         let Some(callback) = slot.expire(|deadline| now >= deadline) else { return false };

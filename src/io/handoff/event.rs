@@ -15,7 +15,7 @@ pub(crate) type StateCallback = Box<dyn FnMut(SessionState) + Send>;
 
 /// The tasks of the event thread.
 pub(crate) enum Event {
-    /// Sent by callers, before the request that contains the id.
+    /// Register a watch's callback. A caller sends this before the request that sets the watch.
     Watch(WatchId, WatchCallback),
     Fire {
         id: WatchId,
@@ -65,7 +65,8 @@ impl std::fmt::Debug for Event {
 
 /// A callback that waits for an outcome.
 pub(crate) trait Callback: Send {
-    /// Returns when the IO thread has to time the call out, since no thread waits for a callback.
+    /// Returns the call's deadline. The IO thread enforces it, because no thread waits for a
+    /// callback.
     fn deadline(&self) -> Option<Instant>;
 
     /// Returns the queue of the event thread, if the callback runs there.

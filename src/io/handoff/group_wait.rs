@@ -31,19 +31,19 @@ pub(crate) struct GroupWait {
     is_open: AtomicBool,
     /// Rises with each read that answers most callers, and falls with any other read. Only the IO
     /// thread uses it.
-    confidence: AtomicU8,
+    batch_score: AtomicU8,
     state: Mutex<GroupState>,
     notified: Condvar,
 }
 
 #[derive(Debug, Default)]
 struct GroupState {
-    /// Whether a caller waits with a timeout on behalf of all.
+    /// Whether one caller waits with a timeout on behalf of the whole group.
     has_timed_waiter: bool,
     /// The number of wake-ups so far.
-    notifications: u64,
+    notification_count: u64,
     /// The number of callers that wait without a timeout, and rely on the timed waiter.
-    untimed_waiters: usize,
+    untimed_waiter_count: usize,
 }
 
 impl GroupWait {
@@ -59,7 +59,7 @@ impl GroupWait {
     /// Waits for a wake-up, unless `done` returns true. May also return spuriously.
     ///
     /// If `is_strict`, returns after `timeout` at the latest. Otherwise the wait may take somewhat
-    /// longer; all such callers must pass the same timeout.
+    /// longer than `timeout`. All callers that are not strict must pass the same timeout.
     pub(crate) fn wait(&self, timeout: Duration, is_strict: bool, done: impl Fn() -> bool) {
         let mut state = self.lock();
         // Checked while holding the lock. `notify` takes the lock after the outcome was stored, so
@@ -70,19 +70,19 @@ impl GroupWait {
         if is_strict {
             drop(self.notified.wait_timeout(state, timeout));
         } else if state.has_timed_waiter {
-            state.untimed_waiters += 1;
+            state.untimed_waiter_count += 1;
             let woken = self.notified.wait(state);
-            woken.unwrap_or_else(PoisonError::into_inner).untimed_waiters -= 1;
+            woken.unwrap_or_else(PoisonError::into_inner).untimed_waiter_count -= 1;
         } else {
             state.has_timed_waiter = true;
-            let notifications = state.notifications;
+            let notification_count = state.notification_count;
             let woken = self.notified.wait_timeout(state, timeout);
             let (mut state, _) = woken.unwrap_or_else(PoisonError::into_inner);
             // After `notify`, all callers are awake, and the first to wait again becomes the timed
             // waiter. Without a `notify`, this caller must wake the others.
-            if state.notifications == notifications {
+            if state.notification_count == notification_count {
                 state.has_timed_waiter = false;
-                let has_untimed_waiters = state.untimed_waiters > 0;
+                let has_untimed_waiters = state.untimed_waiter_count > 0;
                 drop(state);
                 if has_untimed_waiters {
                     self.notified.notify_all();
@@ -94,7 +94,7 @@ impl GroupWait {
     /// Wakes all waiting callers.
     pub(crate) fn notify(&self) {
         let mut state = self.lock();
-        state.notifications += 1;
+        state.notification_count += 1;
         state.has_timed_waiter = false;
         drop(state);
         self.notified.notify_all();
@@ -104,18 +104,19 @@ impl GroupWait {
     /// flight.
     pub(crate) fn record_read(&self, answered: usize, in_flight: usize) {
         let is_batch = answered >= 2 && answered * 2 >= in_flight;
-        let confidence = self.confidence.load(Ordering::Relaxed);
-        let confidence = if is_batch {
-            (confidence + 1).min(OPEN_THRESHOLD * 2)
+        let batch_score = self.batch_score.load(Ordering::Relaxed);
+        let batch_score = if is_batch {
+            (batch_score + 1).min(OPEN_THRESHOLD * 2)
         } else {
-            confidence.saturating_sub(1)
+            batch_score.saturating_sub(1)
         };
-        self.confidence.store(confidence, Ordering::Relaxed);
-        self.is_open.store(confidence >= OPEN_THRESHOLD, Ordering::Relaxed);
+        self.batch_score.store(batch_score, Ordering::Relaxed);
+        self.is_open.store(batch_score >= OPEN_THRESHOLD, Ordering::Relaxed);
     }
 }
 
-/// The confidence at which the group opens: this many reads in a row have answered most callers.
+/// The `batch_score` at which the group opens. From 0, it takes this many reads in a row that each
+/// answer most callers.
 const OPEN_THRESHOLD: u8 = 2;
 
 #[cfg(test)]
@@ -195,7 +196,7 @@ mod tests {
             caller.join().unwrap();
         }
         assert!(from.elapsed() < Duration::from_secs(30));
-        assert_eq!(group.lock().untimed_waiters, 0);
+        assert_eq!(group.lock().untimed_waiter_count, 0);
         assert!(!group.lock().has_timed_waiter);
     }
 

@@ -5,7 +5,7 @@
 //! its permit and reads that flag in one atomic operation. So no waiter misses a free permit, and a
 //! release without waiters takes no lock.
 //!
-//! A request is admitted while the number of bytes is below the limit, whatever its own size. So a
+//! While the unsent bytes are below the byte limit, a request of any size is admitted. So a
 //! request that is larger than the limit is sent too.
 //!
 //! Waiting callers are served first come, first served. A batch needs many permits at once, and
@@ -22,10 +22,11 @@ use crate::io::handoff::waiters::sleep_until;
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct InFlightLimit {
-    limit: usize,
+    request_limit: usize,
     byte_limit: u64,
-    /// The number of requests, their bytes in units of [`BYTE_UNIT`], and the flag [`HAS_WAITERS`].
-    word: AtomicU64,
+    /// The number of requests in flight, the unsent bytes in units of [`BYTE_UNIT`], and the flag
+    /// [`HAS_WAITERS`].
+    packed_counts: AtomicU64,
     /// The waiting callers, in order.
     waiters: Mutex<VecDeque<Thread>>,
 }
@@ -33,32 +34,32 @@ pub(crate) struct InFlightLimit {
 impl InFlightLimit {
     pub(crate) fn new(limit: usize, byte_limit: usize) -> Self {
         Self {
-            limit: limit.clamp(1, MAX_REQUESTS),
+            request_limit: limit.clamp(1, MAX_REQUESTS),
             byte_limit: u64::try_from(byte_limit).unwrap_or(u64::MAX).clamp(1, MAX_BYTES),
-            word: AtomicU64::new(0),
+            packed_counts: AtomicU64::new(0),
             waiters: Mutex::new(VecDeque::new()),
         }
     }
 
     pub(crate) fn limit(&self) -> usize {
-        self.limit
+        self.request_limit
     }
 
     /// Returns the limit that refused `n` requests, and whether it is the byte limit. If neither
     /// limit is reached any more, returns the request limit, which is the usual cause.
     pub(crate) fn reached_limit(&self, n: usize) -> (usize, bool) {
-        let word = self.word.load(Ordering::Relaxed);
-        let has_permits = requests(word).saturating_add(n) <= self.limit;
+        let word = self.packed_counts.load(Ordering::Relaxed);
+        let has_permits = request_count(word).saturating_add(n) <= self.request_limit;
         if has_permits && unsent_bytes(word) >= self.byte_limit {
             (usize::try_from(self.byte_limit).unwrap_or(usize::MAX), true)
         } else {
-            (self.limit, false)
+            (self.request_limit, false)
         }
     }
 
     /// Returns the current number of requests in flight.
     pub(crate) fn in_flight(&self) -> usize {
-        requests(self.word.load(Ordering::Relaxed))
+        request_count(self.packed_counts.load(Ordering::Relaxed))
     }
 
     /// Acquires `n` permits at once, if they are free and no caller is waiting. `n` must not exceed
@@ -67,20 +68,20 @@ impl InFlightLimit {
         self.acquire_if(n, bytes, |word| word & HAS_WAITERS == 0)
     }
 
-    /// Acquires a permit regardless of the limits. For the few background requests that clean up
-    /// and must not wait.
+    /// Acquires a permit regardless of the limits. Use this only for the few background requests
+    /// that clean up and must not wait.
     pub(crate) fn force_acquire(&self, bytes: usize) {
-        self.word.fetch_add(pack(1, bytes), Ordering::AcqRel);
+        self.packed_counts.fetch_add(pack(1, bytes), Ordering::AcqRel);
     }
 
-    /// Waits for `n` permits and acquires them. Returns false at `deadline`, or if `give_up`
-    /// returns true. The code that makes `give_up` true must unpark the thread.
+    /// Waits for `n` permits and acquires them. Returns false at `deadline`, or if `should_stop`
+    /// returns true. The code that makes `should_stop` true must unpark the thread.
     pub(crate) fn acquire(
         &self,
         n: usize,
         bytes: usize,
         deadline: Option<Instant>,
-        give_up: impl Fn() -> bool,
+        should_stop: impl Fn() -> bool,
     ) -> bool {
         if self.try_acquire(n, bytes) {
             return true;
@@ -89,14 +90,14 @@ impl InFlightLimit {
         waiters.push_back(thread::current());
         // Set the flag before the next check of the permits. That check finds a permit that was
         // released before this step, and a release after this step sees the flag.
-        self.word.fetch_or(HAS_WAITERS, Ordering::AcqRel);
+        self.packed_counts.fetch_or(HAS_WAITERS, Ordering::AcqRel);
         drop(waiters);
         let id = thread::current().id();
         let mut is_acquired = false;
         sleep_until([], deadline, || {
             let is_first = self.waiters.lock().front().is_some_and(|first| first.id() == id);
             is_acquired = is_first && self.acquire_if(n, bytes, |_| true);
-            is_acquired || give_up()
+            is_acquired || should_stop()
         });
         let mut waiters = self.waiters.lock();
         waiters.retain(|other| other.id() != id);
@@ -104,7 +105,7 @@ impl InFlightLimit {
             // There may be enough permits for the next waiter too.
             next.unpark();
         } else {
-            self.word.fetch_and(!HAS_WAITERS, Ordering::AcqRel);
+            self.packed_counts.fetch_and(!HAS_WAITERS, Ordering::AcqRel);
         }
         is_acquired
     }
@@ -112,20 +113,21 @@ impl InFlightLimit {
     /// Releases the permits of `n` completed requests, and `bytes` bytes that were sent or dropped.
     pub(crate) fn release(&self, n: usize, bytes: usize) {
         if self.release_without_wake(n, bytes) {
-            self.notify_first();
+            self.notify_first_waiter();
         }
     }
 
     /// Like [`release`](Self::release), but wakes nobody. Returns true if a caller is waiting; then
-    /// [`notify_first`](Self::notify_first) must follow.
+    /// [`notify_first_waiter`](Self::notify_first_waiter) must follow.
     #[must_use]
     pub(crate) fn release_without_wake(&self, n: usize, bytes: usize) -> bool {
         let amount = pack(n, bytes);
-        amount > 0 && self.word.fetch_sub(amount, Ordering::AcqRel) & HAS_WAITERS != 0
+        amount > 0 && self.packed_counts.fetch_sub(amount, Ordering::AcqRel) & HAS_WAITERS != 0
     }
 
-    /// Wakes the first waiter. No other waiter may acquire permits before it.
-    pub(crate) fn notify_first(&self) {
+    /// Wakes the first waiter. The other waiters may not acquire permits before the first waiter
+    /// does.
+    pub(crate) fn notify_first_waiter(&self) {
         if let Some(first) = self.waiters.lock().front() {
             first.unpark();
         }
@@ -133,7 +135,7 @@ impl InFlightLimit {
 
     /// Counts `bytes` bytes as unsent again, for a request that still holds its permit.
     pub(crate) fn add_unsent_bytes(&self, bytes: usize) {
-        self.word.fetch_add(pack(0, bytes), Ordering::AcqRel);
+        self.packed_counts.fetch_add(pack(0, bytes), Ordering::AcqRel);
     }
 
     /// Acquires the permits if both limits allow it, and `is_allowed` accepts the current word.
@@ -141,11 +143,11 @@ impl InFlightLimit {
         // Compare and swap, because adding first and undoing it would exceed the limit for a
         // moment, and refuse another caller wrongly.
         let step = |word| {
-            let has_room = requests(word).saturating_add(n) <= self.limit
+            let has_room = request_count(word).saturating_add(n) <= self.request_limit
                 && unsent_bytes(word) < self.byte_limit;
             if has_room && is_allowed(word) { Some(word + pack(n, bytes)) } else { None }
         };
-        self.word.fetch_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
+        self.packed_counts.fetch_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
     }
 }
 
@@ -154,7 +156,7 @@ fn pack(n: usize, bytes: usize) -> u64 {
     n as u64 + bytes as u64 * BYTE_UNIT
 }
 
-fn requests(word: u64) -> usize {
+fn request_count(word: u64) -> usize {
     (word % BYTE_UNIT) as usize
 }
 
@@ -165,11 +167,13 @@ fn unsent_bytes(word: u64) -> u64 {
 /// Set while a caller waits for permits.
 const HAS_WAITERS: u64 = 1 << 63;
 
-/// One byte. The 25 bits below it count requests, and the 38 bits up to [`HAS_WAITERS`] count bytes.
+/// What one unsent byte adds to the packed word. The low 25 bits count requests, and the next 38
+/// bits, below [`HAS_WAITERS`], count bytes.
 const BYTE_UNIT: u64 = 1 << 25;
 
-/// Half of what the bits can hold. The other half is for [forced](InFlightLimit::force_acquire) requests,
-/// and for the one request that may exceed the byte limit.
+/// The highest limits: each is half of what its bits in the packed word can hold. The other half is
+/// for [forced](InFlightLimit::force_acquire) requests, and for the one request that may exceed the
+/// byte limit.
 const MAX_REQUESTS: usize = 1 << 24;
 const MAX_BYTES: u64 = 1 << 37;
 
@@ -207,7 +211,7 @@ mod tests {
             thread.join().unwrap();
         }
         assert!(peak.load(Ordering::SeqCst) <= 5);
-        assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
+        assert_eq!(in_flight_limit.packed_counts.load(Ordering::SeqCst), 0);
     }
 
     #[test]
@@ -240,7 +244,7 @@ mod tests {
         assert!(in_flight_limit.try_acquire(7, 1));
         assert!(!in_flight_limit.try_acquire(1, 0), "full of requests");
         in_flight_limit.release(10, 1_000);
-        assert_eq!(in_flight_limit.word.load(Ordering::SeqCst), 0);
+        assert_eq!(in_flight_limit.packed_counts.load(Ordering::SeqCst), 0);
     }
 
     #[test]
@@ -295,7 +299,7 @@ mod tests {
                 in_flight_limit.acquire(2, 0, None, || enough.load(Ordering::SeqCst))
             })
         };
-        while in_flight_limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
+        while in_flight_limit.packed_counts.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
             thread::yield_now();
         }
         assert!(!in_flight_limit.try_acquire(1, 0), "nobody overtakes a waiter");
@@ -342,7 +346,7 @@ mod tests {
             // One more check may have begun before the count started.
             let spurious = 2;
             over.store(true, Ordering::SeqCst);
-            in_flight_limit.notify_first();
+            in_flight_limit.notify_first_waiter();
             assert!(checks <= spurious, "{checks} checks instead of {spurious}");
         });
     }
@@ -374,7 +378,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         thread::scope(|scope| {
             scope.spawn(|| assert!(limit.acquire(1, 0, Some(deadline), || false)));
-            while limit.word.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
+            while limit.packed_counts.load(Ordering::SeqCst) & HAS_WAITERS == 0 {
                 thread::yield_now();
             }
             limit.release(1, 0);

@@ -12,8 +12,8 @@ pub(crate) use std::time::Instant;
 
 pub(crate) use parking_lot::{Mutex, MutexGuard};
 
-/// The primitives of the standard library, for the code in which they are faster than
-/// `parking_lot`.
+/// The primitives of the standard library, for code in which they are faster than `parking_lot`'s
+/// primitives.
 pub(crate) mod standard {
     pub(crate) use std::sync::{Condvar, Mutex, MutexGuard};
 }

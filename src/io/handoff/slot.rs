@@ -18,8 +18,8 @@
 //! * *Deadline against sending.* `claim` and `abandon` both leave QUEUED by compare-exchange. So if
 //!   a caller learns that its request was not sent, the IO thread will not send it later.
 //! * *Reply against deadline.* `complete` and `abandon` take the entry's lock. If the reply is
-//!   first, the caller returns it although it is late. If the deadline is first, `complete` reports
-//!   that, and the IO thread undoes what the reply has set up.
+//!   first, the caller returns it although it is late. If the deadline is first, `complete` returns
+//!   [`Abandoned`], and the IO thread removes any watch that the request has set.
 //! * *Reuse.* A thread reuses its slab only when no other thread refers to the slab
 //!   (`Arc::get_mut`). After a timeout, the entry remains with the IO thread, so a late reply can
 //!   never reach another call.
@@ -35,7 +35,7 @@ use crate::io::handoff::group_wait::GroupWait;
 use crate::io::handoff::primitives::atomic::{AtomicU8, Ordering};
 use crate::io::handoff::primitives::thread::{self, Thread};
 use crate::io::handoff::primitives::{Arc, Instant, Mutex, MutexGuard, thread_local};
-use crate::io::handoff::waiters::{NO_DEADLINE, TaskRef};
+use crate::io::handoff::waiters::{SLEEP_WITHOUT_DEADLINE, TaskRef};
 use crate::session::Outcome;
 
 const QUEUED: u8 = 0;
@@ -61,7 +61,7 @@ struct SlotEntry {
 #[derive(Debug, Default)]
 enum SlotState {
     #[default]
-    Nobody,
+    Empty,
     /// A thread that is parked.
     Parked(Thread),
     /// A thread that waits in the [`GroupWait`].
@@ -96,7 +96,7 @@ pub(crate) enum WaitPolicy {
     /// Like `AsConfigured`, but after its first request the call always waits for a permit, because
     /// its own requests may hold all permits.
     ForOwnRequests,
-    /// The call waits for both, whatever the client's options say.
+    /// The call waits for a connection and for a permit, whatever the client's options say.
     Always,
 }
 
@@ -105,7 +105,8 @@ pub(crate) enum WaitPolicy {
 pub(crate) struct Slot {
     slab: Arc<Slab>,
     index: u8,
-    /// Whether the entry holds a callback. This copy can be read without the lock.
+    /// Whether the entry was created with a callback. Unlike the entry's state, this flag can be
+    /// read without the lock.
     has_callback: bool,
     pub(crate) wait_policy: WaitPolicy,
     /// Whether the request belongs to a pipeline, and so must not move to another connection.
@@ -113,8 +114,8 @@ pub(crate) struct Slot {
     /// Whether the request has a lasting effect even if its reply is dropped: it sets a watch with
     /// a user's callback.
     pub(crate) has_lasting_effect: bool,
-    /// Whether the caller continued after it queued the request. Such a caller may fork, and then
-    /// wait for the reply in the child.
+    /// Whether the caller queued the request without waiting for the reply at once. Such a caller
+    /// may fork, and then wait for the reply in the child.
     pub(crate) is_pending: bool,
 }
 
@@ -135,7 +136,7 @@ impl Slab {
     fn clear(&mut self, used: u8) {
         for entry in std::iter::once(&mut self.first).chain(&mut self.others).take(used.into()) {
             entry.phase.store(QUEUED, Ordering::Relaxed);
-            *entry.state.get_mut() = SlotState::Nobody;
+            *entry.state.get_mut() = SlotState::Empty;
         }
     }
 }
@@ -168,7 +169,7 @@ impl Slot {
         }
     }
 
-    /// Like [`take`](Self::take), for a callback.
+    /// Like [`take`](Self::take), but the outcome goes to `callback`.
     pub(crate) fn with_callback(callback: Box<dyn Callback>) -> Self {
         let slot = Self { has_callback: true, ..Self::take() };
         *slot.state() = SlotState::Callback(callback);
@@ -218,7 +219,7 @@ impl Slot {
             return Err(Abandoned);
         }
         self.phase().store(DONE, Ordering::Release);
-        Ok(match std::mem::replace(&mut *state, SlotState::Nobody) {
+        Ok(match std::mem::replace(&mut *state, SlotState::Empty) {
             SlotState::Callback(callback) => Wake::Callback(callback, outcome),
             receiver => {
                 *state = SlotState::Outcome(outcome);
@@ -232,7 +233,7 @@ impl Slot {
         })
     }
 
-    /// Removes and returns the callback, if `has_passed` returns true for its deadline.
+    /// If `has_passed` returns true for the callback's deadline, removes and returns the callback.
     pub(crate) fn expire(
         &self,
         has_passed: impl FnOnce(Instant) -> bool,
@@ -256,9 +257,10 @@ impl Slot {
         }
     }
 
-    /// Drops the callback, if there is one: the request was refused before it was queued.
+    /// Drops the callback, if there is one. Call this if the request was refused before it was
+    /// queued.
     pub(crate) fn cancel_delivery(&self) {
-        // Not under the lock: the drop may run user code.
+        // Drop the callback after the lock is released, because the drop may run user code.
         let _callback = std::mem::take(&mut *self.state());
     }
 
@@ -281,8 +283,8 @@ impl Slot {
     ///
     /// Also returns `None` if `has_io_thread` returns false, as it does in a forked child. That
     /// check is a system call, and a waiting thread cannot fork, so it runs at most once. Usually
-    /// it runs after a short sleep, because most replies arrive sooner. It runs before the first
-    /// sleep in two cases, in which a child could hang:
+    /// the check runs only after a short first sleep, because most replies arrive during that
+    /// sleep. The check runs before the first sleep in two cases, in which a child could hang:
     ///
     /// * In the group, because the group's lock or its timed waiter may have remained in the
     ///   parent.
@@ -298,7 +300,7 @@ impl Slot {
         if let Some(outcome) = self.try_take() {
             return Some(outcome);
         }
-        let first_sleep_end = now + SHORT_SLEEP;
+        let first_sleep_end = now + FIRST_WAIT_TIMEOUT;
         let mut has_io_thread = Some(has_io_thread);
         loop {
             let is_over = deadline.is_some_and(|deadline| now >= deadline);
@@ -320,11 +322,14 @@ impl Slot {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(now));
             if in_group {
                 match left {
-                    Some(left) if left < SHORT_SLEEP => group.wait(left, true, || self.is_done()),
-                    _ => group.wait(SHORT_SLEEP, false, || self.is_done()),
+                    Some(left) if left < FIRST_WAIT_TIMEOUT => {
+                        group.wait(left, true, || self.is_done())
+                    }
+                    _ => group.wait(FIRST_WAIT_TIMEOUT, false, || self.is_done()),
                 }
             } else {
-                let max_sleep = if is_past_first_sleep { NO_DEADLINE } else { SHORT_SLEEP };
+                let max_sleep =
+                    if is_past_first_sleep { SLEEP_WITHOUT_DEADLINE } else { FIRST_WAIT_TIMEOUT };
                 // A wake-up between `register` and this line is not lost, because `unpark` leaves a
                 // token.
                 thread::park_timeout(left.map_or(max_sleep, |left| left.min(max_sleep)));
@@ -373,8 +378,9 @@ impl Slot {
         Ok(self.phase().swap(ABANDONED, Ordering::AcqRel) == SENT)
     }
 
-    /// Abandons the call if it was not sent. A call that was sent continues, and its effect
-    /// remains. Its outcome counts as delivered, although nobody reads it.
+    /// Abandons the call if it was not sent, and returns whether it was abandoned. A call that was
+    /// sent continues, and its effect remains. Its outcome counts as delivered, although nobody
+    /// reads it.
     pub(crate) fn abandon_unsent(&self) -> bool {
         let _state = self.state();
         self.phase()
@@ -383,8 +389,8 @@ impl Slot {
     }
 }
 
-/// The length of a caller's first sleep, and the timeout of the group.
-const SHORT_SLEEP: Duration = Duration::from_millis(50);
+/// The timeout of a caller's first sleep, whether the caller sleeps alone or in the [`GroupWait`].
+const FIRST_WAIT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The number of entries in a slab after the first entry. A slab has 32 entries and takes 2 KiB.
 const EXTRA_ENTRIES: usize = 31;

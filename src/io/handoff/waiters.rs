@@ -21,8 +21,8 @@ enum Waiter {
     Task(TaskRef),
 }
 
-/// This is the `Arc` of the standard library in the models too, because loom's `Arc` cannot hold a
-/// trait object.
+/// A reference to a task. Even `tests/models` uses the standard library's `Arc` here, because
+/// loom's `Arc` cannot hold a trait object.
 pub(crate) type TaskRef = Arc<dyn Schedule>;
 
 /// A task that shares its thread with others.
@@ -32,7 +32,8 @@ pub(crate) trait Schedule: Debug + Send + Sync {
 }
 
 impl Waiters {
-    /// Call this after the change.
+    /// Wakes all threads and schedules all tasks in the list. Call this after the value has
+    /// changed.
     pub(crate) fn wake_all(&self) {
         for waiter in &*self.0.lock() {
             match waiter {
@@ -52,7 +53,7 @@ impl Waiters {
     }
 }
 
-/// Keeps the calling thread in some lists until it is dropped.
+/// Keeps the calling thread in some lists of [`Waiters`], until this registration is dropped.
 pub(crate) struct WaiterRegistration<'a>(Vec<&'a Waiters>);
 
 impl<'a> WaiterRegistration<'a> {
@@ -87,7 +88,8 @@ pub(crate) fn sleep<'a, T>(
         if let Some(found) = ready() {
             return Some(found);
         }
-        let left = deadline.map_or(NO_DEADLINE, |at| at.saturating_duration_since(Instant::now()));
+        let left = deadline
+            .map_or(SLEEP_WITHOUT_DEADLINE, |at| at.saturating_duration_since(Instant::now()));
         if left.is_zero() {
             return None;
         }
@@ -105,4 +107,4 @@ pub(crate) fn sleep_until<'a>(
 }
 
 /// The length of a sleep without a deadline.
-pub(crate) const NO_DEADLINE: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const SLEEP_WITHOUT_DEADLINE: Duration = Duration::from_secs(24 * 3600);

@@ -1,7 +1,7 @@
 //! Whether the IO thread is asleep and must be woken.
 //!
-//! Each wake-up costs a system call, and most are not necessary. So the IO thread announces when it
-//! is about to sleep, and is woken only then.
+//! Each wake-up costs a system call, and most are not necessary. So the IO thread sets a flag
+//! before it sleeps, and callers wake it only while the flag is set.
 //!
 //! No wake-up is lost. The caller *queues a command, then checks the flag*. The IO thread *sets the
 //! flag, then checks the queue*. The two fences order these four steps so that at least one of the
@@ -37,13 +37,13 @@ impl WakeFlag {
         if is_idle() {
             return true;
         }
-        self.awake();
+        self.mark_awake();
         false
     }
 
-    pub(crate) fn awake(&self) {
-        // A swap costs the same as a store here, and the model checker in tests/models orders swaps
-        // of one value correctly.
+    pub(crate) fn mark_awake(&self) {
+        // This is a swap instead of a store, because the model checker in tests/models orders the
+        // swaps of one atomic correctly. Both cost the same here.
         self.asleep.swap(false, Ordering::SeqCst);
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn watch_events() -> (WatchEventSender, WatchEvents) {
         state: Mutex::new(ChannelState::default()),
         changed: Condvar::new(),
         waiters: Waiters::default(),
-        senders: AtomicUsize::new(1),
+        sender_count: AtomicUsize::new(1),
     });
     (WatchEventSender(channel.clone()), WatchEvents(channel))
 }
@@ -30,9 +30,9 @@ pub(crate) fn watch_events() -> (WatchEventSender, WatchEvents) {
 struct Channel {
     state: Mutex<ChannelState>,
     changed: Condvar,
-    /// The threads that also wait for other things.
+    /// The readers that wait for several things at once, and so cannot wait on `changed`.
     waiters: Waiters,
-    senders: AtomicUsize,
+    sender_count: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -85,14 +85,14 @@ impl WatchEventSender {
 
 impl Clone for WatchEventSender {
     fn clone(&self) -> Self {
-        self.0.senders.fetch_add(1, Ordering::Relaxed);
+        self.0.sender_count.fetch_add(1, Ordering::Relaxed);
         Self(self.0.clone())
     }
 }
 
 impl Drop for WatchEventSender {
     fn drop(&mut self) {
-        if self.0.senders.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.0.sender_count.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.0.state.lock().is_closed = true;
             self.notify();
         }
@@ -123,7 +123,7 @@ impl WatchEvents {
         self.0.state.lock().take()
     }
 
-    /// Waits until `deadline`, or without a time limit.
+    /// Takes the next event, and waits for it until `deadline`. `None` means no time limit.
     pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<WatchedEvent, TakeError> {
         let mut state = self.0.state.lock();
         loop {
@@ -148,7 +148,7 @@ impl WatchEvents {
         self.0.state.lock().has_news()
     }
 
-    /// Whether no more events will be added. The queue may still contain some.
+    /// Whether no more events will be added. The queue may still contain events.
     pub(crate) fn is_over(&self) -> bool {
         self.0.state.lock().is_closed
     }

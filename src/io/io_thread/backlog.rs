@@ -17,7 +17,7 @@ impl IoThread {
     pub(super) fn on_submit(&mut self, submit: Submit, now: Instant) {
         let Request { op, frame, .. } = &submit.request;
         client_log!(Trace, self.shared.label, "{op:?}, {} bytes", frame.len());
-        self.schedule_sweep(&submit.request.token, now);
+        self.schedule_callback_sweep(&submit.request.token, now);
         if self.closing.is_some() {
             return self.refuse(submit, Failure::Closed { sent: false });
         }
@@ -34,13 +34,13 @@ impl IoThread {
     }
 
     /// Submits the postponed requests whose backoff has ended.
-    pub(super) fn resume_due(&mut self, now: Instant) {
+    pub(super) fn resume_due_postponed(&mut self, now: Instant) {
         for submit in self.take_postponed(|at| at <= now) {
             self.on_submit(submit, now);
         }
     }
 
-    /// Submits all postponed requests, whatever is left of their backoff.
+    /// Submits all postponed requests, even if their backoff has not ended.
     pub(super) fn resume_all_postponed(&mut self, now: Instant) {
         for submit in self.take_postponed(|_| true) {
             self.on_submit(submit, now);
@@ -76,7 +76,7 @@ impl IoThread {
 
     /// Sends the backlog even if the outgoing buffer is full, because new credentials must not
     /// overtake earlier requests.
-    pub(super) fn flush_backlog(&mut self, now: Instant) {
+    pub(super) fn force_send_backlog(&mut self, now: Instant) {
         while self.machine.is_serving() && !self.is_leaving() {
             let Some(submit) = self.backlog.pop_front() else { break };
             self.send(submit, now);
@@ -96,24 +96,24 @@ impl IoThread {
             let request = self.dequeue(submit);
             self.machine.send(request, now);
         } else {
-            self.forget(submit);
+            self.drop_abandoned(submit);
         }
     }
 
-    /// Takes back a request that the lost connection has not sent.
+    /// Takes back a request that was still unsent when the connection was lost.
     pub(super) fn on_unsent(&mut self, request: Request<Completion, Sink>) {
         self.shared.in_flight_limit.add_unsent_bytes(request.frame.len());
         let submit = Submit { request, epoch: self.machine.epoch(), pipeline: None };
         if submit.request.token.unclaim() {
-            self.unsent.push(submit);
+            self.unsent_requests.push(submit);
         } else {
-            self.forget(submit);
+            self.drop_abandoned(submit);
         }
     }
 
     /// Moves the unsent requests of the lost connection to the front of the backlog.
     pub(super) fn requeue_unsent(&mut self) {
-        for submit in std::mem::take(&mut self.unsent).into_iter().rev() {
+        for submit in std::mem::take(&mut self.unsent_requests).into_iter().rev() {
             self.backlog.push_front(submit);
         }
     }
@@ -124,7 +124,7 @@ impl IoThread {
             || self.when_disconnected != WhenDisconnected::Fail && !self.is_pipeline_broken(submit)
     }
 
-    /// Whether the connection that the previous requests of this pipeline used has been lost.
+    /// Whether the request's pipeline has lost its connection, or has dropped an earlier request.
     fn is_pipeline_broken(&self, submit: &Submit) -> bool {
         let connection = self.connection.as_ref().map(|_| self.connection_number);
         match &submit.pipeline {
@@ -150,12 +150,12 @@ impl IoThread {
     }
 
     /// Drops a request that was not sent and that nobody waits for.
-    fn forget(&mut self, submit: Submit) {
+    fn drop_abandoned(&mut self, submit: Submit) {
         let (_, count) = self.discard(submit);
         self.deliveries.record_dropped(count);
     }
 
-    /// Breaks the pipeline and drops the watch of a request that was not sent. Returns the
+    /// Discards an unsent request: breaks its pipeline and drops its watch. Returns the
     /// request's completion and its number of operations.
     fn discard(&mut self, submit: Submit) -> (Completion, u32) {
         submit.break_pipeline();
@@ -169,11 +169,11 @@ impl IoThread {
 
     /// Fails the requests that do not wait for the next connection.
     pub(super) fn refuse_non_waiting(&mut self) {
-        self.refuse_unless(Self::waits_for_connection);
+        self.refuse_backlog_unless(Self::waits_for_connection);
     }
 
     /// Fails each request of the backlog for which `waits` returns false.
-    pub(super) fn refuse_unless(&mut self, waits: impl Fn(&Self, &Submit) -> bool) {
+    pub(super) fn refuse_backlog_unless(&mut self, waits: impl Fn(&Self, &Submit) -> bool) {
         let all = std::mem::take(&mut self.backlog).into_iter();
         let (kept, refused): (VecDeque<_>, VecDeque<_>) =
             all.partition(|submit| waits(self, submit));
@@ -194,17 +194,20 @@ impl IoThread {
     /// abandoned requests must not accumulate. The backlog is cleaned up when half of it may be
     /// abandoned, so that each request is checked only once or twice.
     pub(super) fn on_abandoned(&mut self) {
-        self.abandoned_requests += 1;
-        if self.abandoned_requests * 2 >= self.backlog.len() {
-            self.abandoned_requests = 0;
-            self.forget_backlog_if(|submit| submit.request.token.is_abandoned());
+        self.abandoned_count += 1;
+        if self.abandoned_count * 2 >= self.backlog.len() {
+            self.abandoned_count = 0;
+            self.drop_from_backlog_if(|submit| submit.request.token.is_abandoned());
         }
     }
 
-    /// Removes the requests for which `should_remove` returns true. A request behind other requests
-    /// of its [pipeline](crate::io::pipeline) stays until its turn, because removing it would break
-    /// the pipeline for the earlier requests too.
-    pub(super) fn forget_backlog_if(&mut self, mut should_remove: impl FnMut(&mut Submit) -> bool) {
+    /// Removes the requests for which `should_remove` returns true. But if the backlog keeps an
+    /// earlier request of the same [pipeline](crate::io::pipeline), the later request stays until
+    /// its turn, because removing it would break the pipeline for the earlier requests too.
+    pub(super) fn drop_from_backlog_if(
+        &mut self,
+        mut should_remove: impl FnMut(&mut Submit) -> bool,
+    ) {
         let mut pipelines = HashSet::new();
         for _ in 0..self.backlog.len() {
             let Some(mut submit) = self.backlog.pop_front() else { break };
@@ -212,7 +215,7 @@ impl IoThread {
             if should_remove(&mut submit)
                 && pipeline.is_none_or(|pipeline| !pipelines.contains(&pipeline))
             {
-                self.forget(submit);
+                self.drop_abandoned(submit);
             } else {
                 pipelines.extend(pipeline);
                 self.backlog.push_back(submit);

@@ -1,4 +1,4 @@
-//! Probes the other servers: whether one of them is a better choice, or does not belong to the
+//! Probes the other servers, to find a better server or a server that does not belong to the
 //! ensemble.
 
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use crate::session::search::{DisconnectCause, ProbeAction};
 use crate::session::state::SessionState;
 
 impl IoThread {
-    /// Schedules the next probe of a client that is connected to a server with a quorum.
+    /// If the client is connected to a server with a quorum, schedules the next probe.
     pub(super) fn schedule_probe(&mut self, now: Instant) {
         if self.machine.state() != SessionState::Connected || self.is_leaving() {
             return;
@@ -21,16 +21,17 @@ impl IoThread {
         let needs_check =
             matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Required);
         if self.earlier_hosts().is_empty() {
-            self.return_attempts = 0;
+            self.failback_attempts = 0;
         }
         // A move to a host of another ensemble would end the session.
-        let may_return = !self.earlier_hosts().is_empty()
+        let may_fail_back = !self.earlier_hosts().is_empty()
             && matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Done);
-        let return_interval = if may_return { self.prefer_first } else { None };
-        if let Some(interval) = return_interval {
-            // The clients of a server that has restarted must not all return at once.
+        let probe_interval = if may_fail_back { self.failback_interval } else { None };
+        if let Some(interval) = probe_interval {
+            // Add jitter, so that the clients of a restarted server do not all return to it at
+            // once.
             let delay =
-                (interval * (1 << self.return_attempts)).mul_f64(1.0 + fastrand::f64() / 2.0);
+                (interval * (1 << self.failback_attempts)).mul_f64(1.0 + fastrand::f64() / 2.0);
             self.dialer.search.schedule_probe(ProbeKind::Preferred, now + delay);
         } else if needs_check && self.dialer.search.hosts().len() > 1 {
             self.dialer.search.schedule_probe(ProbeKind::Foreign, now + ENSEMBLE_CHECK_DELAY);
@@ -38,10 +39,10 @@ impl IoThread {
     }
 
     /// Notes that a server has reported the session expired. Call this before the expiry is
-    /// published, which resets the lease.
+    /// published, because publishing it resets the lease.
     pub(super) fn note_expiry(&mut self, now: Instant) {
         let is_early = self.shared.lease_until().is_some_and(|until| now < until);
-        if is_early && self.ensemble_check != EnsembleCheck::Never {
+        if is_early && self.ensemble_check != EnsembleCheck::Failed {
             self.ensemble_check = EnsembleCheck::Required;
         }
     }
@@ -66,7 +67,7 @@ impl IoThread {
                 if is_due { self.dialer.search.hosts() } else { &[] }
             }
         };
-        if hosts.is_empty() || !probe::query(self.shared.clone(), hosts.to_vec(), kind, zxid) {
+        if hosts.is_empty() || !probe::start(self.shared.clone(), hosts.to_vec(), kind, zxid) {
             self.on_probe_result(ProbeResult::Inconclusive, now);
         }
     }
@@ -83,11 +84,12 @@ impl IoThread {
             }
             Some(ProbeAction::ReturnTo(host)) => {
                 client_log!(Info, self.shared.label, "{host} serves again; returning to it");
-                self.return_attempts = MAX_RETURN_DOUBLINGS.min(self.return_attempts + 1);
+                self.failback_attempts =
+                    MAX_FAILBACK_PROBE_DOUBLINGS.min(self.failback_attempts + 1);
                 self.leave("a preferred server was found", now);
             }
             Some(ProbeAction::Warn(proof)) => {
-                self.ensemble_check = EnsembleCheck::Never;
+                self.ensemble_check = EnsembleCheck::Failed;
                 client_log!(
                     Warn,
                     self.shared.label,
@@ -104,8 +106,8 @@ impl IoThread {
                      ensemble lost data, and the session with it",
                     self.machine.last_zxid()
                 );
-                // A handshake with the old session may be in progress. The machine forgets it, and
-                // the connection must not wait for its reply.
+                // A handshake with the old session may be in progress. The machine forgets that
+                // handshake, so close the connection instead of waiting for the reply.
                 self.close_connection(DisconnectCause::Left, "the session is given up", now);
                 self.machine.give_up_session(&mut self.effects);
             }
@@ -116,7 +118,7 @@ impl IoThread {
 }
 
 /// How many times the probe interval may double while the client fails to return to the first host.
-const MAX_RETURN_DOUBLINGS: u32 = 6;
+const MAX_FAILBACK_PROBE_DOUBLINGS: u32 = 6;
 
 /// How long a connection must last before the ensemble is checked. Short-lived clients never check.
 const ENSEMBLE_CHECK_DELAY: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Closing, IoThread, MAX_COMMANDS, MIN_SWEEP_INTERVAL, ServerConnection};
+use super::{Closing, IoThread, MAX_COMMANDS_PER_TURN, MIN_SWEEP_INTERVAL, ServerConnection};
 use crate::error::Error;
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
@@ -17,11 +17,11 @@ use crate::session::{Effect, Failure, Outcome};
 
 impl IoThread {
     pub(super) fn take_commands(&mut self, now: Instant) {
-        // Limited, so that busy callers cannot keep the thread from reading replies.
-        for _ in 0..MAX_COMMANDS {
+        // The loop is limited, so that busy callers cannot keep the thread from reading replies.
+        for _ in 0..MAX_COMMANDS_PER_TURN {
             // After a detach, another client owns the session. The commands behind the detach must
             // not be sent, above all no `Close`.
-            if self.ended {
+            if self.has_ended {
                 break;
             }
             let Ok(command) = self.queue.try_recv() else {
@@ -48,10 +48,13 @@ impl IoThread {
                 self.machine.unwatch(&path, id, now, &mut self.effects);
                 self.has_unpublished_progress = true;
             }
-            Command::EndWatches { path, watcher_type, pin, ended } if self.is_in_session(pin) => {
+            Command::EndWatches { path, watcher_type, pin, ended }
+                if self.pin_allows_current_session(pin) =>
+            {
                 ended.answer(|| {
                     let n = self.machine.end_watches(&path, watcher_type, &mut self.effects);
-                    // Before the reply, because the caller may ask for the number of watches next.
+                    // Publish the watch count before the answer, because the caller may read the
+                    // count next.
                     self.publish_progress();
                     n
                 });
@@ -68,31 +71,31 @@ impl IoThread {
             }
             Command::Resolved(host, answer) => self.dialer.search.resolved(&host, answer, now),
             Command::Prepared { id, address, prepared } => {
-                self.dialer.prepared(id, address, *prepared, now, self.poll.registry());
+                self.dialer.on_prepared(id, address, *prepared, now, self.poll.registry());
             }
             Command::Probed(result) => self.on_probe_result(result, now),
-            Command::Credentials { pin, answer } if self.is_in_session(pin) => {
+            Command::Credentials { pin, answer } if self.pin_allows_current_session(pin) => {
                 if let Some(session) = self.machine.handover() {
                     answer.answer(|| session);
                 }
             }
-            Command::Detach { pin, answer } if self.is_in_session(pin) => {
+            Command::Detach { pin, answer } if self.pin_allows_current_session(pin) => {
                 match (&mut self.closing, self.machine.handover()) {
-                    (Some(closing), _) => closing.detaches.push(answer),
-                    (None, Some(session)) => self.ended |= answer.answer(|| session),
+                    (Some(closing), _) => closing.waiting_detaches.push(answer),
+                    (None, Some(session)) => self.has_ended |= answer.answer(|| session),
                     (None, None) => {}
                 }
             }
-            // Dropped without a reply, because its session has expired.
+            // The command is pinned to a session that has expired, so it gets no reply.
             Command::EndWatches { .. } | Command::Credentials { .. } | Command::Detach { .. } => {}
-            Command::Leave => self.ended = true,
+            Command::Leave => self.has_ended = true,
             Command::Close { deadline } => self.on_close(deadline, now),
         }
     }
 
     /// Whether a handle with this `pin` may act on the current session. A handle that is pinned to
     /// another session may not.
-    fn is_in_session(&self, pin: Option<u64>) -> bool {
+    fn pin_allows_current_session(&self, pin: Option<u64>) -> bool {
         pin.is_none_or(|epoch| epoch == self.machine.epoch())
     }
 
@@ -104,8 +107,8 @@ impl IoThread {
         token: Completion,
         now: Instant,
     ) {
-        self.schedule_sweep(&token, now);
-        self.flush_backlog(now);
+        self.schedule_callback_sweep(&token, now);
+        self.force_send_backlog(now);
         if self.machine.takes_auth() {
             self.pending_auths.push((scheme, credential, token));
             return self.send_pending_auths();
@@ -145,11 +148,11 @@ impl IoThread {
         }
     }
 
-    /// Warns once if a password is sent over an unencrypted connection.
+    /// Logs one warning per client if a password is sent over an unencrypted connection.
     fn warn_of_password(&mut self) {
         let Some(ServerConnection { host, transport, .. }) = &self.connection else { return };
-        if !self.warned_of_password && !transport.is_tls() && self.machine.sends_password() {
-            self.warned_of_password = true;
+        if !self.has_warned_of_password && !transport.is_tls() && self.machine.sends_password() {
+            self.has_warned_of_password = true;
             client_log!(Warn, self.shared.label,
                 target: ADVICE,
                 "{host}: the password of the `digest` credentials is sent in clear text; use TLS"
@@ -178,11 +181,11 @@ impl IoThread {
             return;
         }
         if !std::mem::replace(&mut self.have_all_hosts_failed, true) {
-            // The errors of the calls do not contain the reason.
+            // Log why the hosts have failed, because the calls' errors do not say that.
             let why = Error::Connect { tried: self.dialer.search.failed_hosts().into() };
             client_log!(Warn, self.shared.label, target: OUTAGE, "{why}");
         }
-        self.refuse_unless(|_, submit| submit.request.token.waits_always());
+        self.refuse_backlog_unless(|_, submit| submit.request.token.waits_always());
         for (.., token) in std::mem::take(&mut self.pending_auths) {
             self.refuse_auth(token, Failure::ConnectionLoss { sent: false });
         }
@@ -202,7 +205,7 @@ impl IoThread {
         self.effects.push(Effect::Done { token, outcome, count: 1, armed: None });
     }
 
-    /// Fails the commands that are in the queue when the client ends, with the reason of the end.
+    /// When the client ends, fails the queued commands with `AuthFailed` or `Closed`.
     /// Commands that arrive later are answered by their `Drop`.
     pub(super) fn refuse_queued(&mut self) {
         let failure = match self.machine.state() {
@@ -240,7 +243,7 @@ impl IoThread {
         if self.machine.is_attached() {
             // The client that detached the session may still continue it. This client may end the
             // session only after a server has accepted the attach.
-            self.ended = true;
+            self.has_ended = true;
             return;
         }
         self.resume_all_postponed(now);
@@ -249,24 +252,27 @@ impl IoThread {
             connection.leaving = None;
         }
         self.send_backlog(now);
-        // Without a session, there is nothing to close on a server. The session of a server without
-        // a quorum has no id here.
+        // Without a session, there is nothing to close on a server. A session on a read-only server
+        // has id 0 in this client, so `is_serving` covers that case.
         let has_session = self.machine.session_id() != 0 || self.machine.is_serving();
         let deadline = if has_session { deadline } else { now };
-        self.closing = Some(Closing { deadline, is_requested: false, detaches: Vec::new() });
+        self.closing =
+            Some(Closing { deadline, is_close_requested: false, waiting_detaches: Vec::new() });
     }
 
-    /// Schedules a [sweep](Self::sweep) for the deadline of a request with a callback.
-    pub(super) fn schedule_sweep(&mut self, token: &Completion, now: Instant) {
+    /// Schedules a [sweep](Self::sweep_callbacks) for the request's deadline, if the request has a
+    /// callback with a deadline.
+    pub(super) fn schedule_callback_sweep(&mut self, token: &Completion, now: Instant) {
         if let Some(at) = token.callback_deadline() {
             let due = at.max(now + MIN_SWEEP_INTERVAL);
-            self.next_sweep = Some(self.next_sweep.map_or(due, |next| next.min(due)));
+            self.next_callback_sweep =
+                Some(self.next_callback_sweep.map_or(due, |next| next.min(due)));
         }
     }
 
-    /// Times out the requests with callbacks whose deadlines have passed, and schedules the next
+    /// Times out each callback whose deadline has passed, and schedules the next
     /// sweep.
-    pub(super) fn sweep(&mut self, now: Instant) {
+    pub(super) fn sweep_callbacks(&mut self, now: Instant) {
         let mut next: Option<Instant> = None;
         let mut expire = |token: &mut Completion| {
             let timed_out = token.expire(now);
@@ -285,7 +291,7 @@ impl IoThread {
         self.pending_auths.retain_mut(|(.., token)| !expire(token));
         let expired = before - self.pending_auths.len();
         self.deliveries.record_dropped(u32::try_from(expired).unwrap_or(u32::MAX));
-        self.forget_backlog_if(|submit| expire(&mut submit.request.token));
-        self.next_sweep = next.map(|at| at.max(now + MIN_SWEEP_INTERVAL));
+        self.drop_from_backlog_if(|submit| expire(&mut submit.request.token));
+        self.next_callback_sweep = next.map(|at| at.max(now + MIN_SWEEP_INTERVAL));
     }
 }

@@ -106,7 +106,7 @@ impl IoThread {
     /// and requests.
     pub(super) fn read_socket(&mut self, now: Instant) -> ReadResult {
         let mut result = ReadResult::Nothing;
-        for _ in 0..MAX_READS {
+        for _ in 0..MAX_READS_PER_TURN {
             let Some(connection) = &mut self.connection else {
                 break;
             };
@@ -117,9 +117,10 @@ impl IoThread {
             let room = space.len();
             match connection.transport.read(space) {
                 Ok(0) => {
-                    let (cause, why) = why_closed(connection, self.machine.awaits_handshake());
+                    let (cause, why) =
+                        describe_server_close(connection, self.machine.awaits_handshake());
                     self.close_connection(cause, why, now);
-                    return ReadResult::End;
+                    return ReadResult::ConnectionEnded;
                 }
                 Ok(n) => {
                     result = ReadResult::Bytes;
@@ -129,7 +130,7 @@ impl IoThread {
                     self.machine.received(n, now);
                     if let Err(disconnect) = self.handle_frames(now) {
                         self.on_disconnect(disconnect, now);
-                        return ReadResult::End;
+                        return ReadResult::ConnectionEnded;
                     }
                     self.store_deliveries(now);
                     self.apply_effects(now);
@@ -140,7 +141,7 @@ impl IoThread {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
                     self.close_connection(DisconnectCause::Closed, transport::reason(&error), now);
-                    return ReadResult::End;
+                    return ReadResult::ConnectionEnded;
                 }
             }
         }
@@ -151,8 +152,8 @@ impl IoThread {
         loop {
             let awaits_handshake = self.machine.awaits_handshake();
             if awaits_handshake {
-                // Credentials that were added during the handshake. They must be sent before the
-                // requests that wait for its end.
+                // Pass on the credentials that were added during the handshake. They must be sent
+                // before the requests that wait for the handshake to end.
                 self.send_pending_auths();
             }
             let Some(connection) = &mut self.connection else {
@@ -171,7 +172,7 @@ impl IoThread {
                         // The handshake's reply contained the session's password.
                         connection.frames.zeroize_returned_frames();
                     }
-                    if self.effects.len() >= DELIVERY_BATCH {
+                    if self.effects.len() >= DELIVERY_BATCH_SIZE {
                         self.store_deliveries(now);
                     }
                 }
@@ -193,7 +194,7 @@ impl IoThread {
                 self.close_connection(DisconnectCause::Unusable, reason, now)
             }
             Disconnect::NoMultiRead => {
-                self.note_old_server(Evidence::Strong, now);
+                self.note_missing_multi_read(Evidence::Strong, now);
                 self.close_connection(
                     DisconnectCause::Retry,
                     "the server cannot answer multi_read",
@@ -223,18 +224,18 @@ impl IoThread {
                 );
             }
             Disconnect::Closed => {
-                // A read-only server can end only its own local session, which has no id in this
-                // client.
+                // A read-only server can close only its own local session, for which `session_id`
+                // is 0. If the client has a quorum session, that session has not ended.
                 let is_read_only = self.machine.state() == SessionState::ReadOnly;
                 if !is_read_only || self.machine.session_id() == 0 {
                     self.shared.publish_session_ended();
                 }
-                self.ended = true;
+                self.has_ended = true;
             }
         }
     }
 
-    /// Closes a connection on which nothing more can be sent, after reading what has arrived. The
+    /// Reads what has arrived, then closes a connection on which nothing more can be sent. The
     /// server may have answered before it closed the connection, or while this process was stopped.
     pub(super) fn drain_and_close(
         &mut self,
@@ -245,8 +246,8 @@ impl IoThread {
         if let Some(connection) = &mut self.connection {
             connection.readable = true;
         }
-        // Limited, in case the server keeps sending.
-        for _ in 0..MAX_READS {
+        // The loop is limited, in case the server keeps sending.
+        for _ in 0..MAX_READS_PER_TURN {
             if self.read_socket(now) != ReadResult::Bytes {
                 break;
             }
@@ -256,7 +257,7 @@ impl IoThread {
 
     /// Remembers that the server does not know multi_read. See
     /// [`OldServers::add`](crate::session::features::OldServers::add).
-    fn note_old_server(&mut self, evidence: Evidence, now: Instant) {
+    fn note_missing_multi_read(&mut self, evidence: Evidence, now: Instant) {
         if let Some(connection) = &self.connection {
             self.machine.missing.multi_read.add(&connection.host, evidence, now);
         }
@@ -270,7 +271,7 @@ impl IoThread {
         now: Instant,
     ) {
         if self.machine.awaits_multi_read() {
-            self.note_old_server(Evidence::Weak, now);
+            self.note_missing_multi_read(Evidence::Weak, now);
         }
         let mut reason = why.into();
         if cause == DisconnectCause::Closed {
@@ -302,15 +303,15 @@ impl IoThread {
             self.refuse_sent_auths();
         }
         self.shared.publish_server(None);
-        if self.closing.as_ref().is_some_and(|closing| closing.is_requested) {
-            self.ended = true;
+        if self.closing.as_ref().is_some_and(|closing| closing.is_close_requested) {
+            self.has_ended = true;
         }
         self.apply_effects(now);
     }
 }
 
 /// Describes how the server closed the connection.
-fn why_closed(
+fn describe_server_close(
     connection: &ServerConnection,
     awaits_handshake: bool,
 ) -> (DisconnectCause, &'static str) {
@@ -331,7 +332,7 @@ fn why_closed(
 
 /// Whether the poll reports each change of a socket by itself, as epoll and kqueue do. Then a short
 /// read or write is enough to show that the socket is empty or full, which saves a system call.
-/// mio's other backends (Windows, poll(2)) arm a socket again only when a call returns
+/// mio's other backends (Windows, poll(2)) report a socket again only after a call returns
 /// `WouldBlock`.
 const IS_EDGE_TRIGGERED: bool = cfg!(all(
     any(target_os = "android", target_os = "freebsd", target_os = "linux", target_os = "macos"),
@@ -340,11 +341,11 @@ const IS_EDGE_TRIGGERED: bool = cfg!(all(
 
 /// The number of replies that are decoded and delivered together, while they are in the CPU cache.
 /// Callers are woken only after all replies of a read have been delivered.
-const DELIVERY_BATCH: usize = 32;
+const DELIVERY_BATCH_SIZE: usize = 32;
 
-/// Frames up to this size are read even if the limit for replies is lower. An event contains a
-/// path, and the servers accept requests of up to 1 MiB.
+/// Frames up to this size are read even if the limit for replies is lower. A watch event contains a
+/// path, which can be almost as long as the largest request that the servers accept: 1 MiB.
 const MIN_FRAME_LIMIT: usize = 1024 * 1024;
 
 /// The maximum number of socket reads in one turn of the IO thread.
-const MAX_READS: usize = 16;
+const MAX_READS_PER_TURN: usize = 16;

@@ -1,4 +1,5 @@
-//! Delivers replies and events. First all are *stored*, then their receivers are *woken*.
+//! Delivers replies and events. All of them are *stored* first, and then their receivers are
+//! *woken*.
 //!
 //! Replies and events are stored as they arrive, in the order of the session machine. Their
 //! receivers are woken only after everything from one read has been stored. A wake-up is a system
@@ -20,22 +21,22 @@ use crate::session::watches::WatchId;
 /// See the [module](self).
 pub(super) struct Deliveries {
     shared: Arc<Shared>,
-    /// The callers to wake that wait individually.
-    threads: Vec<Thread>,
+    /// The threads to unpark: the callers that wait individually, outside the group.
+    threads_to_wake: Vec<Thread>,
     /// Whether to wake the callers that wait in the group.
     wakes_group: bool,
     /// The watch handles whose readers must be woken.
-    readers: Vec<WatchEventSender>,
+    readers_to_wake: Vec<WatchEventSender>,
     /// The number of callers to wake, individually or in the group.
-    callers: usize,
+    caller_count: usize,
     /// The number of completed requests whose permits are already released.
-    released: usize,
-    /// Whether a caller waits for one of these permits.
+    released_count: usize,
+    /// Whether a caller was waiting for a permit when permits were released.
     has_permit_waiter: bool,
-    /// Abandoned requests whose permits are not released yet.
-    dropped: usize,
-    /// Bytes that were sent or dropped, and are not reported to the limit yet.
-    bytes: usize,
+    /// The number of abandoned requests whose permits are not released yet.
+    dropped_count: usize,
+    /// The number of bytes that were sent or dropped, but that the in-flight limit still counts.
+    unreported_bytes: usize,
     has_woken_threads: bool,
 }
 
@@ -43,14 +44,14 @@ impl Deliveries {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self {
             shared,
-            threads: Vec::new(),
+            threads_to_wake: Vec::new(),
             wakes_group: false,
-            readers: Vec::new(),
-            callers: 0,
-            released: 0,
+            readers_to_wake: Vec::new(),
+            caller_count: 0,
+            released_count: 0,
             has_permit_waiter: false,
-            dropped: 0,
-            bytes: 0,
+            dropped_count: 0,
+            unreported_bytes: 0,
             has_woken_threads: false,
         }
     }
@@ -58,7 +59,7 @@ impl Deliveries {
     /// Releases the permits of `count` requests whose outcomes are about to be stored. A caller may
     /// send its next request as soon as it has its reply, and must find a free permit.
     pub(super) fn release_permits(&mut self, count: usize) {
-        self.released += count;
+        self.released_count += count;
         self.has_permit_waiter |= self.shared.in_flight_limit.release_without_wake(count, 0);
     }
 
@@ -70,10 +71,10 @@ impl Deliveries {
     ) -> Result<(), Abandoned> {
         match token.complete(outcome)? {
             Wake::Nobody | Wake::Callback(..) => return Ok(()),
-            Wake::Thread(thread) => self.threads.push(thread),
+            Wake::Thread(thread) => self.threads_to_wake.push(thread),
             Wake::GroupWait => self.wakes_group = true,
         }
-        self.callers += 1;
+        self.caller_count += 1;
         Ok(())
     }
 
@@ -84,14 +85,14 @@ impl Deliveries {
             }
             Sink::Handle(sender) => {
                 if sender.put(event) {
-                    self.readers.push(sender);
+                    self.readers_to_wake.push(sender);
                 }
             }
         }
     }
 
     /// Ends a watch without an event.
-    pub(super) fn store_end(&self, id: WatchId, sink: &Sink) {
+    pub(super) fn store_watch_end(&self, id: WatchId, sink: &Sink) {
         if !matches!(sink, Sink::Handle(_)) {
             let _ = self.shared.events.send(Event::Forget(id));
         }
@@ -99,20 +100,23 @@ impl Deliveries {
 
     /// Records that `count` requests are complete without a reply to deliver.
     pub(super) fn record_dropped(&mut self, count: u32) {
-        self.dropped += count as usize;
+        self.dropped_count += count as usize;
     }
 
     /// Records that `bytes` bytes of a request no longer wait to be sent.
     pub(super) fn record_dequeued(&mut self, bytes: usize) {
-        self.bytes += bytes;
+        self.unreported_bytes += bytes;
     }
 
-    /// Updates the limit, then wakes all threads that have received something.
+    /// Updates the in-flight limit, then wakes all threads that have received something.
     #[inline]
     pub(super) fn wake(&mut self) {
         // In most turns this is called two or three times, but has something to do only once.
-        let done = std::mem::take(&mut self.released) + self.dropped;
-        if done > 0 || !self.readers.is_empty() || self.bytes >= MIN_REPORTED_BYTES {
+        let done = std::mem::take(&mut self.released_count) + self.dropped_count;
+        if done > 0
+            || !self.readers_to_wake.is_empty()
+            || self.unreported_bytes >= MIN_REPORTED_BYTES
+        {
             self.wake_all(done);
         }
     }
@@ -120,22 +124,25 @@ impl Deliveries {
     #[inline(never)]
     fn wake_all(&mut self, done: usize) {
         let limit = &self.shared.in_flight_limit;
-        limit.release(std::mem::take(&mut self.dropped), std::mem::take(&mut self.bytes));
+        limit.release(
+            std::mem::take(&mut self.dropped_count),
+            std::mem::take(&mut self.unreported_bytes),
+        );
         if std::mem::take(&mut self.has_permit_waiter) {
-            limit.notify_first();
+            limit.notify_first_waiter();
         }
-        let callers = std::mem::take(&mut self.callers);
+        let callers = std::mem::take(&mut self.caller_count);
         if callers > 0 {
             self.shared.group.record_read(callers, limit.in_flight() + done);
         }
-        self.has_woken_threads |= callers > 0 || !self.readers.is_empty();
+        self.has_woken_threads |= callers > 0 || !self.readers_to_wake.is_empty();
         if std::mem::take(&mut self.wakes_group) {
             self.shared.group.notify();
         }
-        for thread in self.threads.drain(..) {
+        for thread in self.threads_to_wake.drain(..) {
             thread.unpark();
         }
-        for sender in self.readers.drain(..) {
+        for sender in self.readers_to_wake.drain(..) {
             sender.notify();
         }
     }
@@ -146,9 +153,9 @@ impl Deliveries {
     }
 }
 
-/// The fewest sent bytes that are reported to the in-flight limit at once. Fewer bytes are reported
-/// with the next reply. The byte limit must not be lower than this, because unreported bytes still
-/// count.
+/// Sent bytes are reported to the in-flight limit once this many have accumulated, or else with the
+/// next reply. Unreported bytes still count as unsent, so the byte limit must be at least this
+/// high.
 pub(crate) const MIN_REPORTED_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]

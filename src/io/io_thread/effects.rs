@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{FirstFailure, IoThread, Sink};
+use super::{FirstConnectionFailure, IoThread, Sink};
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::slot::Abandoned;
@@ -16,27 +16,28 @@ use crate::session::state::SessionState;
 use crate::session::{Effect, Failure};
 
 impl IoThread {
-    /// Stores the replies and events so far, without waking their receivers.
+    /// Stores the replies and events that have been decoded so far, without waking their receivers.
     pub(super) fn store_deliveries(&mut self, now: Instant) {
-        // Checked before the replies are stored, because what they grant depends on the current
-        // lease.
+        // Check the lease before the replies are stored, because a lock that a reply grants depends
+        // on the current lease.
         self.check_lease(now);
         self.run_effects(now);
     }
 
-    /// Inlined, because most turns call this five times and have effects only once.
+    /// Carries out the pending effects. Inlined, because most turns call this five times and have
+    /// effects only once.
     #[inline]
     fn run_effects(&mut self, now: Instant) {
-        // Published before the replies are stored, so that no caller with a reply can read an older
-        // transaction id.
+        // Publish before the replies are stored, so that no caller can read a last zxid that is
+        // older than its reply.
         self.publish_if_progressed();
         if !self.effects.is_empty() {
-            self.run_all_effects(now);
+            self.drain_effects(now);
         }
     }
 
     #[inline(never)]
-    fn run_all_effects(&mut self, now: Instant) {
+    fn drain_effects(&mut self, now: Instant) {
         while !self.effects.is_empty() {
             let mut due = std::mem::take(&mut self.effects);
             self.deliveries.release_permits(due.iter().map(Effect::completed).sum());
@@ -71,10 +72,10 @@ impl IoThread {
         match effect {
             Effect::Done { token, outcome, armed, .. } => {
                 let stored = self.deliveries.store_outcome(token, outcome);
-                // The caller timed out before its watch was set, so remove the watch. Its event may
-                // be the next effect, so the callback is dropped before that.
+                // The caller timed out before its watch was set, so remove the watch. Drop the
+                // callback now, because the next effect may be the watch's event.
                 if let (Err(Abandoned), Some((path, id))) = (stored, armed) {
-                    self.deliveries.store_end(id, &Sink::Callback { wants_states: false });
+                    self.deliveries.store_watch_end(id, &Sink::Callback { wants_states: false });
                     self.machine.unwatch(&path, id, now, &mut self.effects);
                     self.has_unpublished_progress = true;
                 }
@@ -83,7 +84,7 @@ impl IoThread {
             Effect::Fire { id, sink, event, last } => {
                 self.deliveries.store_event(id, sink, event, last);
             }
-            Effect::Forget { id, sink } => self.deliveries.store_end(id, &sink),
+            Effect::Forget { id, sink } => self.deliveries.store_watch_end(id, &sink),
             Effect::Publish(state) => self.on_publish(state),
             Effect::Announce(state) => self.on_announce(state, now),
             Effect::ManyEphemerals { bytes } => client_log!(
@@ -103,7 +104,7 @@ impl IoThread {
             self.shared.label.set_session_id(id);
             if id != self.shared.session_id() && granted != self.requested_timeout {
                 let requested = self.requested_timeout;
-                if granted < requested && !self.was_announced {
+                if granted < requested && !self.was_ever_connected {
                     client_log!(Warn, self.shared.label,
                         target: ADVICE,
                         "the session timeout is {granted:?} instead of {requested:?}: the servers \
@@ -127,7 +128,7 @@ impl IoThread {
             }));
         }
         self.publish_progress();
-        self.count_state(state);
+        self.record_state_stats(state);
         match state {
             SessionState::Expired => self.end_lease(Loss::Expired),
             SessionState::Closed | SessionState::AuthFailed => self.end_lease(Loss::Closed),
@@ -136,8 +137,9 @@ impl IoThread {
         self.shared.publish(self.machine.epoch(), state);
     }
 
-    /// Counts the new state, and records it if it is a failure.
-    fn count_state(&self, state: SessionState) {
+    /// Updates the counters for the new state. Records an expiry or a failed authentication as the
+    /// last failure.
+    fn record_state_stats(&self, state: SessionState) {
         let counters = &self.shared.counters;
         match state {
             SessionState::Connected | SessionState::ReadOnly => counters.connects.add(1),
@@ -155,7 +157,7 @@ impl IoThread {
     #[inline(never)]
     pub(super) fn publish_progress(&self) {
         let machine = &self.machine;
-        self.shared.publish_missing(machine.epoch(), machine.missing.in_session);
+        self.shared.publish_missing_features(machine.epoch(), machine.missing.in_session);
         self.shared.publish_progress(
             machine.last_zxid(),
             machine.lease_until(),
@@ -164,8 +166,8 @@ impl IoThread {
     }
 
     pub(super) fn on_announce(&mut self, state: SessionState, now: Instant) {
-        // Queue this first. A thread that learns of the state from the steps below may add a
-        // listener, which must get only later states.
+        // Queue the state event first. A thread that learns of the state from the steps below may
+        // add a listener, which must get only later states.
         let _ = self.shared.events.send(Event::State(state));
         self.requeue_unsent();
         match state {
@@ -195,26 +197,27 @@ impl IoThread {
             SessionState::Expired if self.first_result.is_some() && self.machine.is_attached() => {
                 let failure = if self.machine.was_locked_out() {
                     // The login failed, but the session is still valid.
-                    FirstFailure::Unrecoverable(self.dialer.search.failed_hosts())
+                    FirstConnectionFailure::Unrecoverable(self.dialer.search.failed_hosts())
                 } else {
-                    FirstFailure::SessionExpired
+                    FirstConnectionFailure::SessionExpired
                 };
                 self.report_first_result(Err(failure));
-                self.ended = true;
+                self.has_ended = true;
             }
             // If the session was never reported as connected, nobody depends on it, so it is
             // renewed even without `renew`. A session that the user supplied is an exception.
             SessionState::Expired
                 if self.closing.is_none()
-                    && (self.renew || !(self.was_announced || self.machine.is_attached())) =>
+                    && (self.renews_session
+                        || !(self.was_ever_connected || self.machine.is_attached())) =>
             {
                 self.dialer.search.session_expired();
                 self.machine.renew(&mut self.effects);
             }
-            SessionState::Expired => self.ended = true,
+            SessionState::Expired => self.has_ended = true,
             SessionState::AuthFailed => {
-                self.report_first_result(Err(FirstFailure::AuthFailed(Vec::new())));
-                self.ended = true;
+                self.report_first_result(Err(FirstConnectionFailure::AuthFailed(Vec::new())));
+                self.has_ended = true;
             }
             _ => {}
         }
@@ -233,7 +236,7 @@ impl IoThread {
         }
         let label = &self.shared.label;
         match state {
-            _ if self.is_aborted => {}
+            _ if self.has_panicked => {}
             SessionState::Expired => client_log!(Warn, label, "{state}"),
             _ => client_log!(Info, label, "{state}"),
         }
@@ -242,10 +245,10 @@ impl IoThread {
         }
     }
 
-    /// Reports the state to the watches that have asked for it. The end of the session is their
-    /// last event, which the machine reports.
+    /// Reports the state to the watches that want state events. The machine itself reports the end
+    /// of the session, as each watch's last event.
     ///
-    /// The watch table has not changed since the state did: a new connection has sent no request
+    /// The watch table is the same as when the state changed: a new connection has sent no request
     /// yet, and a lost connection gets no more replies.
     fn notify_watches(&self, state: SessionState) {
         self.machine.each_watch(|path, id, sink| {
@@ -259,7 +262,7 @@ impl IoThread {
     pub(super) fn on_connected(&mut self, state: SessionState, now: Instant) {
         self.dialer.search.established(state == SessionState::ReadOnly, now);
         self.schedule_probe(now);
-        self.was_announced = true;
+        self.was_ever_connected = true;
         if let Some(connection) = &self.connection {
             if self.machine.merges_reads() {
                 self.machine.missing.multi_read.remove(&connection.host);
@@ -270,7 +273,7 @@ impl IoThread {
             // Requests that a server without a quorum refused need not wait any longer.
             self.resume_all_postponed(now);
         } else {
-            self.resume_due(now);
+            self.resume_due_postponed(now);
         }
         self.send_backlog(now);
     }
@@ -284,16 +287,16 @@ impl IoThread {
             for host in &tried {
                 client_log!(Warn, self.shared.label, target: OUTAGE, "authentication failed, the client is closed: {host}");
             }
-            self.report_first_result(Err(FirstFailure::AuthFailed(tried)));
+            self.report_first_result(Err(FirstConnectionFailure::AuthFailed(tried)));
             self.machine.terminate(SessionState::AuthFailed, &mut self.effects);
-            self.ended = true;
+            self.has_ended = true;
         } else if self.first_result.is_some() {
-            self.report_first_result(Err(FirstFailure::Unrecoverable(tried)));
-            self.ended = true;
+            self.report_first_result(Err(FirstConnectionFailure::Unrecoverable(tried)));
+            self.has_ended = true;
         }
     }
 
-    pub(super) fn report_first_result(&mut self, result: Result<(), FirstFailure>) {
+    pub(super) fn report_first_result(&mut self, result: Result<(), FirstConnectionFailure>) {
         if let Some(first) = self.first_result.take() {
             let _ = first.send(result);
         }

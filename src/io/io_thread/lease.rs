@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use super::IoThread;
 use crate::io::logging::client_log;
-use crate::io::session_lease::{self, LeaseEnd, Loss};
+use crate::io::session_lease::{self, LeaseGuard, Loss};
 use crate::session::state::SessionState;
 
 impl IoThread {
-    /// Ends the lease when its time has passed, and starts a new lease if a server has replied
-    /// after all.
+    /// Ends the lease when its time has passed, and starts a new lease once a reply shows that the
+    /// session has survived.
     pub(super) fn check_lease(&mut self, now: Instant) {
         let is_overdue = self.lease_until().is_none_or(|until| now >= until);
         // A caller that checked the clock first may have marked the lease as lost. A lost lease
@@ -36,7 +36,7 @@ impl IoThread {
     }
 
     pub(super) fn begin_lease(&mut self) {
-        let lease = LeaseEnd::default();
+        let lease = LeaseGuard::default();
         self.shared.publish_lease(lease.0.clone());
         self.lease = Some(lease);
     }

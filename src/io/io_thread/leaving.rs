@@ -6,24 +6,24 @@
 
 use std::time::{Duration, Instant};
 
-use super::{IoThread, Leaving, ServerConnection};
+use super::{IoThread, PlannedMove, ServerConnection};
 use crate::session::search::DisconnectCause;
 
 impl IoThread {
-    /// Closes the connection as soon as all requests in flight are answered. A client that is about
-    /// to end stays, because it has no time for another server.
+    /// Closes the connection as soon as all requests in flight are answered. Does nothing if the
+    /// client is closing, because no time is left to connect to another server.
     pub(super) fn leave(&mut self, why: &'static str, now: Instant) {
         if self.closing.is_some() {
             return;
         }
         if let Some(connection) = &mut self.connection {
-            connection.leaving = Some(Leaving { why, by: now + DRAIN_TIMEOUT });
+            connection.leaving = Some(PlannedMove { why, deadline: now + DRAIN_TIMEOUT });
             self.leave_if_drained(now);
         }
     }
 
-    /// Leaves a TLS connection whose keys are nearly used up, before it fails with requests in
-    /// flight.
+    /// If a TLS connection's keys are nearly used up, leaves that connection before it fails with
+    /// requests in flight.
     pub(super) fn leave_if_at_key_limit(&mut self, now: Instant) {
         let is_at_key_limit =
             |c: &ServerConnection| c.leaving.is_none() && c.transport.is_at_key_limit();
@@ -34,8 +34,8 @@ impl IoThread {
 
     pub(super) fn leave_if_drained(&mut self, now: Instant) {
         let leaving = self.connection.as_ref().and_then(|connection| connection.leaving.as_ref());
-        let Some(Leaving { why, by }) = leaving else { return };
-        if now >= *by || !self.machine.has_in_flight() {
+        let Some(PlannedMove { why, deadline }) = leaving else { return };
+        if now >= *deadline || !self.machine.has_in_flight() {
             self.drain_and_close(DisconnectCause::Left, *why, now);
         }
     }

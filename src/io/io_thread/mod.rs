@@ -35,7 +35,7 @@ use crate::io::logging::{Label, client_log};
 use crate::io::monitor::dispatch::Monitors;
 use crate::io::net::dial::{Dialer, DialerEvent};
 use crate::io::net::transport::Transport;
-use crate::io::session_lease::LeaseEnd;
+use crate::io::session_lease::LeaseGuard;
 use crate::io::shared::Shared;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::proto::frame::FrameBuffer;
@@ -48,9 +48,9 @@ use crate::session::{Effect, Handover, Machine, Options};
 
 /// Why the first connection failed permanently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum FirstFailure {
-    /// The credentials were rejected. The list has the hosts if each of them has refused the
-    /// client's identity, and is empty otherwise.
+pub(crate) enum FirstConnectionFailure {
+    /// The credentials were rejected. If every host has refused the client's identity, the list
+    /// holds these hosts. Otherwise the list is empty.
     AuthFailed(Vec<FailedHost>),
     /// No host can be used, and waiting does not help.
     Unrecoverable(Vec<FailedHost>),
@@ -63,21 +63,21 @@ pub(crate) struct Setup {
     pub(crate) stack_size: Option<usize>,
     pub(crate) options: Options,
     pub(crate) hosts: HostList,
-    pub(crate) renew: bool,
+    pub(crate) renews_session: bool,
     pub(crate) merge_reads: bool,
     pub(crate) sync_heartbeats: bool,
     pub(crate) when_disconnected: WhenDisconnected,
-    pub(crate) in_flight: usize,
-    pub(crate) unsent_bytes: usize,
+    pub(crate) max_in_flight: usize,
+    pub(crate) max_unsent_bytes: usize,
     pub(crate) auths: Vec<(String, Secret)>,
     pub(crate) security: Security,
-    pub(crate) attach: Option<Handover>,
+    pub(crate) session_to_attach: Option<Handover>,
     /// Gets the result of the first connection. `None` if no caller waits for that result.
-    pub(crate) first: Option<Sender<Result<(), FirstFailure>>>,
+    pub(crate) first_result: Option<Sender<Result<(), FirstConnectionFailure>>>,
     pub(crate) listeners: Vec<StateCallback>,
     pub(crate) monitors: Monitors,
     /// How often to probe whether a host earlier in the list serves again.
-    pub(crate) prefer_first: Option<Duration>,
+    pub(crate) failback_interval: Option<Duration>,
 }
 
 struct ServerConnection {
@@ -85,35 +85,36 @@ struct ServerConnection {
     host: Host,
     transport: Transport,
     frames: FrameBuffer,
-    /// Whether the socket may accept bytes, may have bytes, or was closed by the peer. The poll
-    /// reports only changes, so the readiness is stored until a write or read uses it up.
+    /// The socket's readiness. The poll reports only changes, so `writable` and `readable` stay
+    /// true until a write finds the socket full or a read finds it empty.
     writable: bool,
     readable: bool,
+    /// Whether the peer has closed its side, or the socket has failed.
     is_read_closed: bool,
     /// Set when the client is about to move to another server.
-    leaving: Option<Leaving>,
+    leaving: Option<PlannedMove>,
 }
 
 /// A planned move to another server; see [`leaving`].
 #[derive(Debug)]
-struct Leaving {
+struct PlannedMove {
     why: &'static str,
-    /// When to leave even if replies are missing.
-    by: Instant,
+    /// When to close the connection even if requests are still in flight.
+    deadline: Instant,
 }
 
 /// When to check that the hosts are one ensemble. The check connects to all hosts, so the client
 /// runs it only if it has a reason for doubt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EnsembleCheck {
-    /// Check if the zxids have no epoch, which indicates a standalone server.
+    /// Run the check only if the server looks standalone: its zxids have no epoch.
     IfStandalone,
     /// Check, because a server did not know a session that should still have been valid.
     Required,
     /// The check has run. It runs again only after another early expiry.
     Done,
     /// The check has failed and logged its warning. It never runs again.
-    Never,
+    Failed,
 }
 
 /// The result of reading from the socket.
@@ -122,16 +123,17 @@ enum ReadResult {
     Bytes,
     Nothing,
     /// The connection has ended.
-    End,
+    ConnectionEnded,
 }
 
 /// A clean shutdown that is in progress.
 struct Closing {
     deadline: Instant,
     /// Whether the request to close the session has been queued.
-    is_requested: bool,
-    /// Callers that would detach the session. They are refused once the client is closed.
-    detaches: Vec<Question<Handover>>,
+    is_close_requested: bool,
+    /// The `detach` calls that arrived during the shutdown. They are refused once the client is
+    /// closed.
+    waiting_detaches: Vec<Question<Handover>>,
 }
 
 /// The state of the IO thread.
@@ -146,15 +148,16 @@ pub(crate) struct IoThread {
     connection_number: u64,
     /// Requests that wait for a connection, or for space in the outgoing buffer; oldest first.
     backlog: VecDeque<Submit>,
-    /// Requests that the lost connection has not sent. They go to the front of the backlog.
-    unsent: Vec<Submit>,
+    /// Requests that were still unsent when the connection was lost. They go to the front of the
+    /// backlog.
+    unsent_requests: Vec<Submit>,
     /// Background requests that were refused temporarily, with the time at which to repeat them.
     postponed: Vec<(Instant, Submit)>,
     /// Credentials that wait for a connection.
     pending_auths: Vec<(String, Secret, Completion)>,
     /// The number of callers that abandoned an unsent request since the backlog was last cleaned
     /// up.
-    abandoned_requests: usize,
+    abandoned_count: usize,
     /// The effects of the machine that have not been carried out yet.
     effects: Vec<Effect<Completion, Sink>>,
     deliveries: Deliveries,
@@ -164,33 +167,34 @@ pub(crate) struct IoThread {
     has_unpublished_progress: bool,
     subscribers: BTreeMap<SubscriberId, Sender<SessionState>>,
     /// Gets the result of the first connection, if a caller waits for that result.
-    first_result: Option<Sender<Result<(), FirstFailure>>>,
-    /// Whether any connection has been reported.
-    was_announced: bool,
+    first_result: Option<Sender<Result<(), FirstConnectionFailure>>>,
+    /// Whether the client has ever reported itself as connected.
+    was_ever_connected: bool,
     closing: Option<Closing>,
-    ended: bool,
-    is_aborted: bool,
-    renew: bool,
+    has_ended: bool,
+    has_panicked: bool,
+    renews_session: bool,
     when_disconnected: WhenDisconnected,
     merge_reads: bool,
     sync_heartbeats: bool,
-    /// Whether each host has failed since the last connection. The reasons are logged once.
+    /// Whether every host has failed since the last connection. The flag ensures that the failures
+    /// are logged only once.
     have_all_hosts_failed: bool,
     /// Whether the warning about a password in clear text has been logged.
-    warned_of_password: bool,
-    /// The host of the connection that has just ended, and the reason.
+    has_warned_of_password: bool,
+    /// The host of the connection that has just ended, and why the connection ended.
     ended_connection: Option<(String, String)>,
-    prefer_first: Option<Duration>,
+    failback_interval: Option<Duration>,
     ensemble_check: EnsembleCheck,
     /// The number of moves to an earlier host since the client was last connected to the first
     /// host.
-    return_attempts: u32,
+    failback_attempts: u32,
     requested_timeout: Duration,
     max_reply: usize,
-    /// When to check for callbacks whose deadline has passed; `None` if there are none.
-    next_sweep: Option<Instant>,
+    /// When to look for callbacks whose deadline has passed. `None` if no callback has a deadline.
+    next_callback_sweep: Option<Instant>,
     /// The lease of the session, while the session is certainly valid.
-    lease: Option<LeaseEnd>,
+    lease: Option<LeaseGuard>,
 }
 
 impl IoThread {
@@ -209,7 +213,7 @@ impl IoThread {
         for (scheme, credential) in setup.auths {
             machine.add_auth(scheme, credential, None);
         }
-        if let Some(session) = setup.attach {
+        if let Some(session) = setup.session_to_attach {
             machine.attach(session);
         }
         Self {
@@ -220,34 +224,34 @@ impl IoThread {
             connection: None,
             connection_number: 0,
             backlog: VecDeque::new(),
-            unsent: Vec::new(),
+            unsent_requests: Vec::new(),
             postponed: Vec::new(),
             pending_auths: Vec::new(),
-            abandoned_requests: 0,
+            abandoned_count: 0,
             effects: Vec::new(),
             deliveries: Deliveries::new(shared.clone()),
             shared,
             yielding: Yielding::new(),
             has_unpublished_progress: false,
             subscribers: BTreeMap::new(),
-            first_result: setup.first,
-            was_announced: false,
+            first_result: setup.first_result,
+            was_ever_connected: false,
             closing: None,
-            ended: false,
-            is_aborted: false,
-            renew: setup.renew,
+            has_ended: false,
+            has_panicked: false,
+            renews_session: setup.renews_session,
             when_disconnected: setup.when_disconnected,
             merge_reads: setup.merge_reads,
             sync_heartbeats: setup.sync_heartbeats,
             have_all_hosts_failed: false,
-            warned_of_password: false,
+            has_warned_of_password: false,
             ended_connection: None,
-            prefer_first: setup.prefer_first,
+            failback_interval: setup.failback_interval,
             ensemble_check: EnsembleCheck::IfStandalone,
-            return_attempts: 0,
+            failback_attempts: 0,
             requested_timeout,
             max_reply,
-            next_sweep: None,
+            next_callback_sweep: None,
             lease: None,
         }
     }
@@ -256,17 +260,17 @@ impl IoThread {
     pub(crate) fn run(&mut self) {
         let mut events = Events::with_capacity(64);
         self.dialer.search.begin(Instant::now());
-        while !self.ended {
+        while !self.has_ended {
             let now = Instant::now();
             self.take_commands(now);
             self.tick(now);
             self.write(now);
             self.apply_effects(now);
-            if self.ended {
+            if self.has_ended {
                 break;
             }
             match self.read_before_sleep() {
-                ReadResult::Bytes | ReadResult::End => continue,
+                ReadResult::Bytes | ReadResult::ConnectionEnded => continue,
                 ReadResult::Nothing => {}
             }
             let has_more_input = self.connection.as_ref().is_some_and(|c| c.readable);
@@ -281,8 +285,8 @@ impl IoThread {
                     break;
                 }
             }
-            self.shared.awake();
-            self.yielding.polled();
+            self.shared.mark_awake();
+            self.yielding.after_poll();
             let now = Instant::now();
             for event in &events {
                 match event.token() {
@@ -296,7 +300,7 @@ impl IoThread {
                         }
                     }
                     _ => {
-                        if let Some(dialed) = self.dialer.ready(event, now) {
+                        if let Some(dialed) = self.dialer.on_socket_event(event, now) {
                             self.start_handshake(dialed, now);
                         }
                     }
@@ -315,9 +319,9 @@ impl IoThread {
         self.send_backlog(now);
         self.apply_effects(now);
         if self.deliveries.take_woken_flag() {
-            // A caller that got a reply will probably send its next request at once. Let it do so
-            // before this thread sleeps and has to be woken.
-            self.yielding.after_wakes(|| self.shared.in_flight_limit.in_flight());
+            // A caller that got a reply will probably send its next request at once. Yield to that
+            // caller now, so that it need not wake this thread from a sleep.
+            self.yielding.after_waking_callers(|| self.shared.in_flight_limit.in_flight());
         }
         arrived
     }
@@ -340,7 +344,7 @@ impl IoThread {
     /// After a panic, answers the requests that can still be answered. Does not call the logger,
     /// which may have panicked.
     pub(crate) fn abort(&mut self) {
-        self.is_aborted = true;
+        self.has_panicked = true;
         self.shut_down(SessionState::Closed);
     }
 
@@ -351,7 +355,8 @@ impl IoThread {
         self.connection = None;
         self.machine.terminate(state, &mut self.effects);
         let now = Instant::now();
-        // First, so that callers that are refused find the client closed.
+        // Publish the final state first, so that the callers that are refused next find the client
+        // closed.
         self.apply_effects(now);
         self.refuse_queued();
         self.apply_effects(now);
@@ -369,25 +374,25 @@ impl IoThread {
             match due {
                 DialerEvent::Probe(question) => self.probe(question, now),
                 DialerEvent::Unrecoverable { refused } => self.on_unrecoverable(refused),
-                DialerEvent::EachFailed => self.on_all_hosts_failed(),
+                DialerEvent::AllHostsFailed => self.on_all_hosts_failed(),
             }
         }
         if !self.postponed.is_empty() {
-            self.resume_due(now);
+            self.resume_due_postponed(now);
         }
-        if self.next_sweep.is_some_and(|at| now >= at) {
-            self.sweep(now);
+        if self.next_callback_sweep.is_some_and(|at| now >= at) {
+            self.sweep_callbacks(now);
         }
         if let Some(closing) = &mut self.closing {
-            if !closing.is_requested && self.backlog.is_empty() {
-                closing.is_requested = self.machine.close_session(now);
+            if !closing.is_close_requested && self.backlog.is_empty() {
+                closing.is_close_requested = self.machine.close_session(now);
             }
             if now >= closing.deadline {
-                self.ended = true;
+                self.has_ended = true;
             }
         }
-        // Check the lease after all steps that may end the session, and before their requests are
-        // written.
+        // Check the lease after all steps that may end the session, and before the requests that
+        // these steps have queued are written.
         self.check_lease(now);
     }
 
@@ -395,10 +400,10 @@ impl IoThread {
         let timers = [
             self.machine.deadline(),
             self.lease.as_ref().and_then(|_| self.lease_until()),
-            self.connection.as_ref().and_then(|c| c.leaving.as_ref().map(|l| l.by)),
+            self.connection.as_ref().and_then(|c| c.leaving.as_ref().map(|l| l.deadline)),
             self.postponed.iter().map(|(at, _)| *at).min(),
             self.dialer.search.deadline(),
-            self.next_sweep,
+            self.next_callback_sweep,
             self.closing.as_ref().map(|closing| closing.deadline),
         ];
         timers.into_iter().flatten().min()
@@ -406,7 +411,7 @@ impl IoThread {
 }
 
 /// The maximum number of commands that one turn takes from the queue.
-const MAX_COMMANDS: usize = 4096;
+const MAX_COMMANDS_PER_TURN: usize = 4096;
 
 /// While the outgoing buffer has this many bytes, further requests stay in the backlog. The buffer
 /// is just large enough to make a write worth its system call.

@@ -61,26 +61,26 @@ impl Fixture {
             stack_size: None,
             options,
             hosts: HostList::new(Vec::new(), false, fastrand::Rng::with_seed(1)),
-            renew: true,
+            renews_session: true,
             merge_reads: false,
             sync_heartbeats: true,
             when_disconnected: WhenDisconnected::Wait,
-            in_flight: 100,
-            unsent_bytes: 1 << 30,
+            max_in_flight: 100,
+            max_unsent_bytes: 1 << 30,
             auths: Vec::new(),
             security: Security::default(),
-            attach: None,
-            first: None,
+            session_to_attach: None,
+            first_result: None,
             listeners: Vec::new(),
             monitors: Vec::new(),
-            prefer_first: None,
+            failback_interval: None,
         };
         change(&mut setup);
         let poll = Poll::new().unwrap();
         let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
         let (requests, queue) = unbounded();
         let (received, events) = unbounded();
-        let limit = InFlightLimit::new(setup.in_flight, setup.unsent_bytes);
+        let limit = InFlightLimit::new(setup.max_in_flight, setup.max_unsent_bytes);
         let shared = Arc::new(Shared::new(
             requests,
             received,
@@ -248,7 +248,7 @@ fn failure(slot: &Slot) -> Option<Failure> {
 #[test]
 fn missing_feature_is_known_for_one_session() {
     let fixture = Fixture::new();
-    fixture.shared.publish_missing(3, ServerFeature::CreateWithStat as u8);
+    fixture.shared.publish_missing_features(3, ServerFeature::CreateWithStat as u8);
     assert!(fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 3));
     assert!(!fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 4));
     assert!(!fixture.shared.lacks_feature(ServerFeature::PersistentWatches, 3));
@@ -297,7 +297,7 @@ fn permit_of_a_request_is_free_when_its_reply_is_there() {
 
 #[test]
 fn credentials_that_nobody_waits_for_make_room_for_the_next() {
-    let mut fixture = Fixture::with(|setup| setup.in_flight = 2);
+    let mut fixture = Fixture::with(|setup| setup.max_in_flight = 2);
     for _ in 0..10 {
         let slot = fixture.add_auth();
         fixture.turn();
@@ -513,7 +513,7 @@ fn callback_is_called_at_its_deadline_and_then_the_thread_sleeps() {
 fn session_is_certain_when_connected_is_reported_and_only_on_a_server_that_writes() {
     for read_only in [false, true] {
         let (first, result) = crossbeam_channel::bounded(1);
-        let mut fixture = Fixture::with(|setup| setup.first = Some(first));
+        let mut fixture = Fixture::with(|setup| setup.first_result = Some(first));
         fixture.connect(7, read_only);
         assert_eq!(result.try_recv(), Ok(Ok(())));
         assert_eq!(fixture.shared.lease().loss().is_some(), read_only);

@@ -5,7 +5,8 @@
 //! arrives as soon as the server has run for a moment. A yield and a *speculative read* then cost
 //! less than sleeping in the poll and being woken. If the server runs elsewhere, the read finds
 //! nothing, and adds two system calls to each request. So speculative reads continue only while
-//! they find bytes, with an occasional trial to see whether they would again.
+//! they find bytes, and otherwise an occasional trial read checks whether they have become useful
+//! again.
 //!
 //! If other threads keep all CPUs busy, a yield waits for a time slice of each such thread, which
 //! takes milliseconds. So each yield is timed, and after a slow yield the thread skips many yields.
@@ -17,31 +18,31 @@ use std::time::{Duration, Instant};
 pub(super) struct Yielding {
     /// Rises when a speculative read finds bytes, and falls otherwise. At 0, only trial reads are
     /// made.
-    credit: u8,
+    read_score: u8,
     /// The number of sleeps since the last speculative read.
     sleeps_since_read: u8,
     /// The number of speculative reads since the last poll. Only the poll sees the other sockets.
     reads_since_poll: u8,
-    /// Yields left to skip.
+    /// The number of yields that are still to be skipped after a slow yield.
     yields_to_skip: u16,
     /// The number of yields to skip after the next slow yield.
-    next_skip: u16,
+    next_skip_count: u16,
 }
 
 impl Yielding {
     pub(super) fn new() -> Self {
         Self {
-            credit: MAX_CREDIT,
+            read_score: MAX_READ_SCORE,
             sleeps_since_read: 0,
             reads_since_poll: 0,
             yields_to_skip: 0,
-            next_skip: MIN_SKIPPED_YIELDS,
+            next_skip_count: MIN_SKIPPED_YIELDS,
         }
     }
 
     /// Yields to the callers that were just woken, unless yields have been slow. `in_flight`
-    /// returns the number of requests, and is called after the yield.
-    pub(super) fn after_wakes(&mut self, in_flight: impl FnOnce() -> usize) {
+    /// returns the number of requests in flight, and is called after the yield.
+    pub(super) fn after_waking_callers(&mut self, in_flight: impl FnOnce() -> usize) {
         if self.may_yield() {
             self.yield_and_adapt(timed_yield, in_flight);
         }
@@ -57,7 +58,7 @@ impl Yielding {
         if self.reads_since_poll >= MAX_READS_PER_POLL {
             return false;
         }
-        if self.credit == 0 {
+        if self.read_score == 0 {
             self.sleeps_since_read += 1;
             if self.sleeps_since_read < SLEEPS_PER_TRIAL {
                 return false;
@@ -71,14 +72,14 @@ impl Yielding {
     pub(super) fn after_read(&mut self, found_bytes: bool) {
         self.reads_since_poll += 1;
         // One successful read pays for two that find nothing.
-        self.credit = if found_bytes {
-            (self.credit + 2).min(MAX_CREDIT)
+        self.read_score = if found_bytes {
+            (self.read_score + 2).min(MAX_READ_SCORE)
         } else {
-            self.credit.saturating_sub(1)
+            self.read_score.saturating_sub(1)
         };
     }
 
-    pub(super) fn polled(&mut self) {
+    pub(super) fn after_poll(&mut self) {
         self.reads_since_poll = 0;
     }
 
@@ -101,10 +102,10 @@ impl Yielding {
             && took
                 > SLOW_YIELD + TIME_PER_REQUEST * u32::try_from(in_flight()).unwrap_or(u32::MAX);
         if is_slow {
-            self.yields_to_skip = self.next_skip;
-            self.next_skip = self.next_skip.saturating_mul(4).min(MAX_SKIPPED_YIELDS);
+            self.yields_to_skip = self.next_skip_count;
+            self.next_skip_count = self.next_skip_count.saturating_mul(4).min(MAX_SKIPPED_YIELDS);
         } else {
-            self.next_skip = (self.next_skip / 2).max(MIN_SKIPPED_YIELDS);
+            self.next_skip_count = (self.next_skip_count / 2).max(MIN_SKIPPED_YIELDS);
         }
     }
 }
@@ -116,7 +117,9 @@ fn timed_yield() -> Duration {
     from.elapsed()
 }
 
-const MAX_CREDIT: u8 = 8;
+/// The highest `read_score`. From this score, it takes this many empty speculative reads in a row
+/// until only trial reads are made.
+const MAX_READ_SCORE: u8 = 8;
 
 /// The number of sleeps between two trial reads, while speculative reads find nothing.
 const SLEEPS_PER_TRIAL: u8 = 64;
@@ -124,11 +127,13 @@ const SLEEPS_PER_TRIAL: u8 = 64;
 /// The number of speculative reads after which a poll must follow, for timers and other sockets.
 const MAX_READS_PER_POLL: u8 = 16;
 
-/// A longer yield counts as slow. A server or a caller on the same CPU usually needs less. A busy
-/// thread uses its whole time slice, which is several milliseconds.
+/// A yield that takes longer than this counts as slow. A server or a caller on the same CPU usually
+/// gives the CPU back sooner. A busy thread uses its whole time slice, which is several
+/// milliseconds.
 const SLOW_YIELD: Duration = Duration::from_micros(200);
 
-/// What each request in flight adds to [`SLOW_YIELD`]. A caller or a server needs less for a request.
+/// Each request in flight extends [`SLOW_YIELD`] by this time. A caller or a server handles one
+/// request in less time.
 const TIME_PER_REQUEST: Duration = Duration::from_micros(10);
 
 /// The range of the number of yields to skip. A single slow yield may be a coincidence. If slow
@@ -152,7 +157,7 @@ mod tests {
                     continue;
                 }
             }
-            yielding.polled();
+            yielding.after_poll();
         }
         taken
     }
@@ -213,7 +218,7 @@ mod tests {
             "a speculative read needs a yield before it"
         );
         let yields_to_skip = yielding.yields_to_skip;
-        yielding.after_wakes(|| 1);
+        yielding.after_waking_callers(|| 1);
         assert_eq!(
             yielding.yields_to_skip,
             yields_to_skip - 1,

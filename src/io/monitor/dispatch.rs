@@ -8,7 +8,7 @@ use std::time::Instant;
 use crossbeam_channel::Sender;
 
 use crate::error::{Error, Result};
-use crate::io::event_thread::guarded;
+use crate::io::event_thread::catch_panic;
 use crate::io::handoff::event::Event;
 use crate::io::logging::Label;
 use crate::io::monitor::{Monitor, RequestEvent, SessionEvent, outcome_of};
@@ -38,13 +38,13 @@ enum DispatchMode {
 }
 
 thread_local! {
-    static MODE: Cell<DispatchMode> = const { Cell::new(DispatchMode::Call) };
+    static DISPATCH_MODE: Cell<DispatchMode> = const { Cell::new(DispatchMode::Call) };
 }
 
-/// Marks the current thread as one that must not run user code. The event thread reports its
-/// events.
+/// Makes the current thread forward its monitor events to the event thread. Call this on a thread
+/// that must not run user code.
 pub(crate) fn forward_from_this_thread() {
-    MODE.set(DispatchMode::Forward);
+    DISPATCH_MODE.set(DispatchMode::Forward);
 }
 
 impl Dispatcher {
@@ -70,7 +70,7 @@ impl Dispatcher {
             let outcome = outcome_of(error);
             monitor.request(&RequestEvent { client, session_id, op, path, outcome, error, took });
         };
-        if MODE.get() == DispatchMode::Forward {
+        if DISPATCH_MODE.get() == DispatchMode::Forward {
             let path = path.to_owned();
             let error = error.cloned();
             self.forward(move |monitor, client| report(monitor, client, &path, error.as_ref()));
@@ -93,9 +93,14 @@ impl Dispatcher {
         });
     }
 
-    /// Calls `report` with each monitor, on this thread if that is allowed.
+    /// Calls `report` with each monitor: on this thread if it may run user code, and otherwise on
+    /// the event thread.
     pub(super) fn report(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
-        if MODE.get() == DispatchMode::Forward { self.forward(report) } else { self.call(&report) }
+        if DISPATCH_MODE.get() == DispatchMode::Forward {
+            self.forward(report)
+        } else {
+            self.call(&report)
+        }
     }
 
     /// Calls `report` with each monitor, on the event thread.
@@ -106,16 +111,18 @@ impl Dispatcher {
 
     fn call(&self, report: &dyn Fn(&dyn Monitor, ClientName<'_>)) {
         let Some(monitors) = self.monitors.upgrade() else { return };
-        let before = MODE.replace(DispatchMode::Skip);
+        let before = DISPATCH_MODE.replace(DispatchMode::Skip);
         if before == DispatchMode::Call {
             for monitor in monitors.iter() {
-                guarded(&self.label, "monitor", || report(&**monitor, self.label.name.as_deref()));
+                catch_panic(&self.label, "monitor", || {
+                    report(&**monitor, self.label.name.as_deref())
+                });
             }
         }
         // If the event thread has ended meanwhile, this is the last reference, and its drop runs
         // user code.
-        guarded(&self.label, "drop of a monitor", move || drop(monitors));
-        MODE.set(before);
+        catch_panic(&self.label, "drop of a monitor", move || drop(monitors));
+        DISPATCH_MODE.set(before);
     }
 }
 

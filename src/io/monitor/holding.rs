@@ -1,5 +1,5 @@
 //! A lock that was reported as acquired. The first thread that notices its release or loss reports
-//! that, exactly once.
+//! the release or loss, exactly once.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -11,7 +11,8 @@ use crate::io::monitor::dispatch::Dispatcher;
 use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent};
 use crate::io::session_lease::{Loss, SessionLease};
 
-/// What the events of one wait or one guard have in common.
+/// The fields that all [`RecipeEvent`]s of one lock wait or one guard share, and the dispatcher
+/// that reports these events.
 #[derive(Clone, Debug)]
 pub(crate) struct Subject {
     pub(crate) dispatcher: Dispatcher,
@@ -23,10 +24,10 @@ pub(crate) struct Subject {
 
 impl Subject {
     pub(crate) fn report(&self, change: RecipeChange, duration: Duration) {
-        self.dispatcher.report(self.event(change, duration));
+        self.dispatcher.report(self.event_reporter(change, duration));
     }
 
-    fn event(
+    fn event_reporter(
         &self,
         change: RecipeChange,
         duration: Duration,
@@ -46,7 +47,7 @@ impl Subject {
 pub(crate) struct Holding {
     pub(crate) subject: Subject,
     pub(crate) lease: Arc<SessionLease>,
-    since: Instant,
+    acquired_at: Instant,
     has_ended: AtomicBool,
 }
 
@@ -57,16 +58,16 @@ impl Holding {
         if self.has_ended.swap(true, Ordering::AcqRel) {
             return None;
         }
-        Some(self.since.elapsed())
+        Some(self.acquired_at.elapsed())
     }
 
     /// Reports the loss on the event thread, because the caller may hold a mutex.
     pub(crate) fn lose(&self, loss: Loss) {
         if let Some(held) = self.end() {
-            // Prefer the loss of the session: it deletes the node too, and is the better
-            // explanation.
+            // If the session is lost too, report that loss: it also deletes the node, so it is the
+            // better explanation.
             let change = RecipeChange::Lost(self.lease.loss().unwrap_or(loss));
-            self.subject.dispatcher.forward(self.subject.event(change, held));
+            self.subject.dispatcher.forward(self.subject.event_reporter(change, held));
         }
     }
 }
@@ -77,9 +78,9 @@ pub(crate) struct Holdings(Mutex<Vec<Weak<Holding>>>);
 
 impl Holdings {
     pub(crate) fn begin(&self, subject: Subject, lease: Arc<SessionLease>) -> Arc<Holding> {
-        let since = Instant::now();
+        let acquired_at = Instant::now();
         let has_ended = AtomicBool::new(false);
-        let holding = Arc::new(Holding { subject, lease, since, has_ended });
+        let holding = Arc::new(Holding { subject, lease, acquired_at, has_ended });
         let mut list = self.0.lock();
         if list.len() == list.capacity() {
             list.retain(|holding| holding.strong_count() > 0);

@@ -53,9 +53,9 @@ use crate::session::state::SessionState;
 /// is busy. Several threads can call a monitor at once, and the events of different threads have no
 /// order.
 ///
-/// A panic is caught and logged. A monitor should not call the client or its recipes; what such
-/// calls do on its thread is not reported. The client drops the monitor after its last state, and
-/// reports nothing from then on.
+/// A panic is caught and logged. A monitor should not call the client or its recipes; such calls
+/// cause no events on the monitor's thread. The client drops the monitor after it has reported the
+/// session's last state, and reports nothing from then on.
 pub trait Monitor: Send + Sync + 'static {
     /// Called with the result of each request, including the requests of recipes and each retry. A
     /// bulk call has an event for each of its operations.
@@ -126,7 +126,8 @@ pub struct SessionEvent<'a> {
     pub session_id: i64,
     /// The new state.
     pub state: SessionState,
-    /// The server of the connection that was established or has ended, as in the connect string.
+    /// The server that the client has connected to or disconnected from, as written in the connect
+    /// string.
     pub server: Option<&'a str>,
     /// Why the connection has ended, if the state is [`Disconnected`](SessionState::Disconnected).
     pub reason: Option<&'a str>,

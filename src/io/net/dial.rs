@@ -44,10 +44,10 @@ pub(crate) enum DialerEvent {
     Unrecoverable {
         refused: bool,
     },
-    EachFailed,
+    AllHostsFailed,
 }
 
-/// The search, with its connection attempts.
+/// The search for a server, and the sockets of its connection attempts.
 #[derive(Debug)]
 pub(crate) struct Dialer {
     pub(crate) search: Search,
@@ -55,7 +55,7 @@ pub(crate) struct Dialer {
     sockets: Vec<PendingSocket>,
     /// The preparations (certificates and tickets) that are still running. They cannot be
     /// cancelled.
-    preparing: Vec<Preparation>,
+    preparations: Vec<Preparation>,
 }
 
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl Dialer {
     /// The tokens of the sockets start at `first_token`.
     pub(crate) fn new(hosts: HostList, first_token: usize, label: Arc<Label>) -> Self {
         let search = Search::new(hosts, first_token, random::generator(), Instant::now());
-        Self { search, label, sockets: Vec::new(), preparing: Vec::new() }
+        Self { search, label, sockets: Vec::new(), preparations: Vec::new() }
     }
 
     /// Carries out the steps of the search that are due. Returns what is left for the IO thread to
@@ -96,14 +96,14 @@ impl Dialer {
                     if !shared.security.may_block() {
                         let prepared = shared.security.prepare(&host);
                         self.dial(id, address, prepared, now, registry);
-                    } else if is_being_prepared(&self.preparing, address, now) {
+                    } else if is_being_prepared(&self.preparations, address, now) {
                         self.search.on_dial_failed(id, STILL_PREPARING, now);
                     } else {
                         match prepare(shared.clone(), id, host, address) {
                             Ok(()) => {
                                 self.search.extend_deadline(id, now + PREPARE_TIMEOUT);
                                 self.search.set_dial_state(id, STILL_PREPARING);
-                                self.preparing.push(Preparation { id, address, since: now });
+                                self.preparations.push(Preparation { id, address, since: now });
                             }
                             Err(error) => self.search.on_dial_failed(id, error.to_string(), now),
                         }
@@ -126,7 +126,7 @@ impl Dialer {
                 SearchStep::Unrecoverable { refused } => {
                     due.push(DialerEvent::Unrecoverable { refused })
                 }
-                SearchStep::EachFailed => due.push(DialerEvent::EachFailed),
+                SearchStep::EachFailed => due.push(DialerEvent::AllHostsFailed),
                 SearchStep::Report(searching) => {
                     let why = Error::Connect { tried: self.search.failed_hosts().into() };
                     let secs = searching.as_secs();
@@ -147,8 +147,8 @@ impl Dialer {
         due
     }
 
-    /// Opens the connection that was prepared, unless its attempt has ended meanwhile.
-    pub(crate) fn prepared(
+    /// Handles a finished preparation: if its connection attempt is still active, opens the socket.
+    pub(crate) fn on_prepared(
         &mut self,
         id: usize,
         address: SocketAddr,
@@ -156,7 +156,7 @@ impl Dialer {
         now: Instant,
         registry: &Registry,
     ) {
-        self.preparing.retain(|other| other.id != id);
+        self.preparations.retain(|other| other.id != id);
         if self.search.is_dialing(id) {
             self.search.extend_deadline(id, now + DIAL_TIMEOUT);
             self.search.set_dial_state(id, STILL_CONNECTING);
@@ -192,7 +192,11 @@ impl Dialer {
 
     /// Handles an event on a socket. Returns the server if the connection has succeeded.
     /// The sockets of attempts that end here are closed by the next [`tick`](Self::tick).
-    pub(crate) fn ready(&mut self, event: &Event, now: Instant) -> Option<ConnectedSocket> {
+    pub(crate) fn on_socket_event(
+        &mut self,
+        event: &Event,
+        now: Instant,
+    ) -> Option<ConnectedSocket> {
         let token = event.token();
         let at = self.sockets.iter().position(|dial| dial.token == token)?;
         let dial = self.sockets.get_mut(at)?;
@@ -224,8 +228,9 @@ impl Dialer {
         }
     }
 
-    /// Checks the reply to a handshake before the session sees it. A server at a remembered address
-    /// may belong to another ensemble, so it may continue the session, but not end it.
+    /// Checks the reply to a handshake before the session sees it. If the name lookup has failed
+    /// and the client uses the host's last known address, the server may belong to another
+    /// ensemble. Such a server may continue the session, but may not end it.
     pub(crate) fn check_handshake(
         &mut self,
         reply: &Piece<'_>,
@@ -250,8 +255,8 @@ impl Dialer {
 }
 
 /// Whether a new preparation for the address has to wait for a running preparation. A preparation
-/// may hang for ever, so another starts after a backoff, which doubles with each running
-/// preparation.
+/// may hang for ever, so a new preparation may start after a backoff. The backoff doubles with each
+/// running preparation.
 fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant) -> bool {
     let for_address = || running.iter().filter(|other| other.address == address);
     let backoff = Backoff::new(PREPARE_BACKOFF, Duration::MAX);
@@ -262,8 +267,9 @@ fn is_being_prepared(running: &[Preparation], address: SocketAddr, now: Instant)
 /// Resolves a host name on a detached thread. The system's resolver may block for any time, and
 /// must not delay the pings of an existing connection.
 ///
-/// `is_ahead` means that the client is connected, and resolves the name only for a later failover.
-fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
+/// `is_prefetch` means that the client is connected, and resolves the name only for a later
+/// failover.
+fn resolve(shared: Arc<Shared>, host: Host, is_prefetch: bool) -> io::Result<()> {
     detached::spawn("zk-resolve", shared, move |shared| {
         let answer = (host.name.as_str(), host.port)
             .to_socket_addrs()
@@ -271,7 +277,7 @@ fn resolve(shared: Arc<Shared>, host: Host, is_ahead: bool) -> io::Result<()> {
             .map_err(|error| format!("cannot resolve the host name: {error}"));
         // If the client has been closed, the result is ignored.
         let _ = shared.command(Command::Resolved(host.clone(), answer));
-        if is_ahead {
+        if is_prefetch {
             shared.security.resolve_ahead(&host);
         }
     })

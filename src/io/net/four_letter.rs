@@ -21,7 +21,7 @@ pub(crate) fn query(
     query_any(&addresses_of(host)?, word, deadline, &Endpoint { host, security })
 }
 
-/// Like [`query`], for one of the servers that the host name stands for.
+/// Like [`query`], but asks only `address`, which is one of the host's addresses.
 pub(crate) fn query_at(
     address: SocketAddr,
     host: &Host,
@@ -90,7 +90,7 @@ fn query_address(
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             // Some servers reset the connection after the last byte instead of closing it, and some
             // end TLS without a `close_notify`.
-            Err(error) if is_end(&error) && !answer.is_empty() => break,
+            Err(error) if is_abrupt_end(&error) && !answer.is_empty() => break,
             Err(error) => return Err(error),
         }
         if answer.len() > MAX_REPLY_LEN {
@@ -100,7 +100,7 @@ fn query_address(
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-fn is_end(error: &io::Error) -> bool {
+fn is_abrupt_end(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof)
 }
 

@@ -1,9 +1,9 @@
 //! Probes of other servers, which run on a separate thread while the client continues.
 //!
-//! A client on a read-only server looks for a server with a quorum. A client whose connections are
-//! closed finds out why, and whether the servers have lost transactions that the client has seen. A
-//! connected client may check whether a preferred host serves again, and whether the hosts are one
-//! ensemble.
+//! A client on a read-only server looks for a server with a quorum. If the servers keep closing a
+//! client's connections, the client finds out why, and whether the servers have lost transactions
+//! that the client has seen. A connected client may check whether a preferred host serves again,
+//! and whether the hosts are one ensemble.
 
 mod foreign;
 mod srvr;
@@ -16,7 +16,7 @@ use std::time::Instant;
 use crate::io::command::Command;
 use crate::io::detached;
 use crate::io::net::four_letter;
-use crate::io::net::probe::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
+use crate::io::net::probe::srvr::{PROBE_REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::shared::Shared;
 use crate::security::Security;
 use crate::session::hosts::Host;
@@ -24,13 +24,13 @@ use crate::session::probing::{ProbeKind, ProbeResult};
 
 /// Runs the probe on a detached thread. The result arrives as [`Command::Probed`]. Returns false if
 /// no thread could be started.
-pub(crate) fn query(
+pub(crate) fn start(
     shared: Arc<Shared>,
     hosts: Vec<Host>,
     kind: ProbeKind,
     last_zxid: i64,
 ) -> bool {
-    detached(shared, move |security| match kind {
+    spawn_probe(shared, move |security| match kind {
         ProbeKind::Writable => find_writable(&hosts, security),
         ProbeKind::Behind => check_behind(&hosts, last_zxid, security),
         ProbeKind::Preferred => find_caught_up(&hosts, last_zxid, security),
@@ -38,19 +38,19 @@ pub(crate) fn query(
     })
 }
 
-/// Like [`query`], but asks why the hosts close the client's connections.
+/// Like [`start`], but asks why the hosts close the client's connections.
 pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
     let last_zxid = shared.last_zxid();
-    detached(shared, move |security| {
+    spawn_probe(shared, move |security| {
         let explained = |host: Host| {
             let states = statuses_of(&host, security);
-            Some((host, states.iter().find_map(|state| state.cause(last_zxid, security))?))
+            Some((host, states.iter().find_map(|state| state.close_reason(last_zxid, security))?))
         };
         ProbeResult::Causes(hosts.into_iter().filter_map(explained).collect())
     })
 }
 
-fn detached(
+fn spawn_probe(
     shared: Arc<Shared>,
     ask: impl FnOnce(&Security) -> ProbeResult + Send + 'static,
 ) -> bool {
@@ -77,9 +77,10 @@ fn find_server(
     serves: impl Fn(&str) -> bool,
 ) -> ProbeResult {
     for host in hosts {
-        // Try each address of the name, because the client may be leaving one of them.
+        // Try each address of the name, because one of them may belong to the server that the
+        // client wants to leave.
         for address in four_letter::addresses_of(host).unwrap_or_default() {
-            let deadline = Instant::now() + REPLY_TIMEOUT;
+            let deadline = Instant::now() + PROBE_REPLY_TIMEOUT;
             let answer = four_letter::query_at(address, host, word, deadline, security);
             if answer.is_ok_and(|text| serves(&text)) {
                 return ProbeResult::ReadWrite(host.clone(), address);
@@ -95,7 +96,7 @@ fn check_behind(hosts: &[Host], last_zxid: i64, security: &Security) -> ProbeRes
         return ProbeResult::AllBehind;
     }
     let states = states.concat();
-    // A standalone server says nothing about an ensemble that is electing its leader.
+    // While an ensemble elects its leader, a standalone server that is behind proves nothing.
     let is_election =
         states.contains(&ServerStatus::NoQuorum) || states.contains(&ServerStatus::ReadOnly);
     let mut is_leader_behind = false;
@@ -125,10 +126,11 @@ fn statuses_of(host: &Host, security: &Security) -> Vec<ServerStatus> {
     statuses_at(host, &four_letter::addresses_of(host).unwrap_or_default(), security)
 }
 
-/// Skips the addresses at which no server listens, such as the IPv4 or IPv6 address of `localhost`.
+/// Returns the status of the server at each address. Skips the addresses at which no server
+/// listens, such as the IPv4 or IPv6 address of `localhost`.
 fn statuses_at(host: &Host, addresses: &[SocketAddr], security: &Security) -> Vec<ServerStatus> {
     let state = |address: &SocketAddr| {
-        let deadline = Instant::now() + REPLY_TIMEOUT;
+        let deadline = Instant::now() + PROBE_REPLY_TIMEOUT;
         match four_letter::query_at(*address, host, "srvr", deadline, security) {
             Ok(text) => Some(ServerStatus::parse(&text)),
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => None,

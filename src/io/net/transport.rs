@@ -61,7 +61,7 @@ impl Transport {
         }
     }
 
-    /// Reads like a socket: a result that does not fill `into` means that nothing is left.
+    /// Reads like a socket. If the read does not fill `into`, no more bytes are available now.
     pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(socket) => socket.read(into),
@@ -82,8 +82,8 @@ impl Transport {
         Ok(())
     }
 
-    /// Whether some of the bytes that [`write`](Self::write) has accepted have not reached the
-    /// socket. They go out with the next write, which may be empty.
+    /// Whether [`write`](Self::write) has accepted bytes that have not reached the socket yet. They
+    /// go out with the next write, which may be empty.
     pub(crate) fn has_unflushed(&self) -> bool {
         match self {
             Self::Plain(_) => false,
@@ -101,7 +101,7 @@ impl Transport {
         }
     }
 
-    /// Returns the server's address, unless the connection is lost.
+    /// Returns the server's address, or `None` if the connection is lost.
     pub(crate) fn peer(&self) -> Option<SocketAddr> {
         match self {
             Self::Plain(socket) => socket.peer_addr().ok(),

@@ -39,7 +39,7 @@ fn all_are_taken(callers: usize) {
         if wake_flag.may_sleep(|| queue.load(Ordering::Relaxed) == taken) {
             thread::park();
         }
-        wake_flag.awake();
+        wake_flag.mark_awake();
         taken = queue.load(Ordering::Relaxed);
     }
     for caller in callers {

@@ -14,7 +14,7 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
         let end = if refused {
             fixture.connect(7, false);
             fixture.reply(XID_AUTH, -115, &[]);
-            assert!(fixture.io.ended);
+            assert!(fixture.io.has_ended);
             // The call that added them is told that they were refused.
             assert_eq!(failure(&waiting.pop().unwrap()), Some(Failure::AuthFailed { sent: true }));
             Failure::AuthFailed { sent: false }
@@ -33,10 +33,11 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
 
 #[test]
 fn client_that_never_got_the_session_it_was_to_continue_leaves_it_alone() {
-    let mut fixture = Fixture::with(|setup| setup.attach = Some(Handover::new(7, [9; 16])));
+    let mut fixture =
+        Fixture::with(|setup| setup.session_to_attach = Some(Handover::new(7, [9; 16])));
     fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
     fixture.turn();
-    assert!(fixture.io.ended, "before a server accepts the session, and is asked to end it");
+    assert!(fixture.io.has_ended, "before a server accepts the session, and is asked to end it");
 }
 
 #[test]
@@ -48,7 +49,7 @@ fn nothing_behind_a_detach_reaches_the_session() {
         let command = |answer| Command::Detach { pin: None, answer };
         std::thread::spawn(move || shared.query(None, command).ok())
     };
-    let detaches: Vec<_> = (0..2).map(detach).collect();
+    let waiting_detaches: Vec<_> = (0..2).map(detach).collect();
     while fixture.io.queue.len() < 2 {
         std::thread::yield_now();
     }
@@ -56,10 +57,13 @@ fn nothing_behind_a_detach_reaches_the_session() {
     let late = fixture.submit(5);
     fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
     fixture.turn();
-    assert!(fixture.io.ended && fixture.wrote().is_empty(), "somebody else has the session now");
+    assert!(
+        fixture.io.has_ended && fixture.wrote().is_empty(),
+        "somebody else has the session now"
+    );
     fixture.io.shut_down(SessionState::Closed);
     assert_eq!(failure(&late), Some(Failure::Closed { sent: false }));
-    let given = detaches.into_iter().filter_map(|detach| detach.join().unwrap());
+    let given = waiting_detaches.into_iter().filter_map(|detach| detach.join().unwrap());
     assert_eq!(given.map(|session| session.id).collect::<Vec<_>>(), [7], "only one has it");
 }
 
@@ -76,11 +80,11 @@ fn second_close_changes_nothing() {
     let late = fixture.submit(5);
     fixture.turn();
     assert_eq!(failure(&late), Some(Failure::Closed { sent: false }));
-    assert!(fixture.io.closing.as_ref().unwrap().is_requested);
+    assert!(fixture.io.closing.as_ref().unwrap().is_close_requested);
     fixture.pass(TIMEOUT - ms(21));
-    assert!(!fixture.io.ended);
+    assert!(!fixture.io.has_ended);
     fixture.pass(ms(1));
-    assert!(fixture.io.ended, "the first deadline");
+    assert!(fixture.io.has_ended, "the first deadline");
 }
 
 #[test]
@@ -89,9 +93,9 @@ fn client_ends_with_the_confirmation_though_the_server_does_not_hang_up() {
     fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
     fixture.turn();
     fixture.wrote();
-    assert!(!fixture.io.ended);
+    assert!(!fixture.io.has_ended);
     fixture.reply(1, 0, &[]);
-    assert!(fixture.io.ended && fixture.shared.is_session_ended());
+    assert!(fixture.io.has_ended && fixture.shared.is_session_ended());
 }
 
 #[test]
@@ -112,11 +116,15 @@ fn unusable_hosts_end_a_client_that_is_refused_or_waited_for() {
     for (refused, is_awaited) in [(false, false), (false, true), (true, false), (true, true)] {
         let (first, result) = unbounded();
         let first = if is_awaited { Some(first) } else { None };
-        let mut fixture = Fixture::with(|setup| setup.first = first);
+        let mut fixture = Fixture::with(|setup| setup.first_result = first);
         fixture.io.on_unrecoverable(refused);
-        assert_eq!(fixture.io.ended, refused || is_awaited);
+        assert_eq!(fixture.io.has_ended, refused || is_awaited);
         assert_eq!(fixture.io.machine.state() == SessionState::AuthFailed, refused);
-        let why = if refused { FirstFailure::AuthFailed } else { FirstFailure::Unrecoverable };
+        let why = if refused {
+            FirstConnectionFailure::AuthFailed
+        } else {
+            FirstConnectionFailure::Unrecoverable
+        };
         let expected = if is_awaited { Some(Err(why(Vec::new()))) } else { None };
         assert_eq!(result.try_recv().ok(), expected);
     }
@@ -127,12 +135,12 @@ fn connect_to_an_expired_session_ends_the_client() {
     let (first, result) = unbounded();
     let session = Handover::new(7, [9; 16]);
     let mut fixture = Fixture::with(|setup| {
-        setup.first = Some(first);
-        setup.attach = Some(session);
+        setup.first_result = Some(first);
+        setup.session_to_attach = Some(session);
     });
     fixture.connect(0, false);
-    assert_eq!(result.try_recv(), Ok(Err(FirstFailure::SessionExpired)));
-    assert!(fixture.io.ended);
+    assert_eq!(result.try_recv(), Ok(Err(FirstConnectionFailure::SessionExpired)));
+    assert!(fixture.io.has_ended);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn lease_that_a_caller_found_lost_is_replaced() {
 
 #[test]
 fn bytes_of_a_large_request_stop_counting_before_its_reply() {
-    let mut fixture = Fixture::with(|setup| setup.unsent_bytes = MIN_REPORTED_BYTES);
+    let mut fixture = Fixture::with(|setup| setup.max_unsent_bytes = MIN_REPORTED_BYTES);
     fixture.connect(7, false);
     let _large = fixture.submit(2 * MIN_REPORTED_BYTES);
     assert!(!fixture.shared.in_flight_limit.try_acquire(1, 5));

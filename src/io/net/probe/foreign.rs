@@ -16,7 +16,7 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use super::srvr::{REPLY_TIMEOUT, ServerRole, ServerStatus};
+use super::srvr::{PROBE_REPLY_TIMEOUT, ServerRole, ServerStatus};
 use crate::io::net::four_letter;
 use crate::security::Security;
 use crate::session::hosts::Host;
@@ -28,7 +28,7 @@ struct Sample {
     role: ServerRole,
     zxid: i64,
     /// The number of packets that the server has received.
-    received: u64,
+    packets_received: u64,
 }
 
 pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> ProbeResult {
@@ -39,7 +39,7 @@ pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> ProbeResult
     }
     for _ in 0..SAMPLE_ROUNDS {
         servers.retain_mut(|(host, address, samples)| {
-            let deadline = Instant::now() + REPLY_TIMEOUT;
+            let deadline = Instant::now() + PROBE_REPLY_TIMEOUT;
             let answer = four_letter::query_at(*address, host, "srvr", deadline, security);
             let sample = answer.ok().as_deref().and_then(Sample::parse);
             samples.extend(sample);
@@ -48,7 +48,7 @@ pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> ProbeResult
     }
     for (at, (first, _, of_first)) in servers.iter().enumerate() {
         for (second, _, of_second) in servers.iter().skip(at + 1) {
-            if let Some(proof) = proof(of_first, of_second) {
+            if let Some(proof) = find_proof(of_first, of_second) {
                 return ProbeResult::NotOneEnsemble(format!("of {first} and {second}, {proof}"));
             }
         }
@@ -56,8 +56,9 @@ pub(super) fn check_ensemble(hosts: &[Host], security: &Security) -> ProbeResult
     ProbeResult::Inconclusive
 }
 
-/// Compares two servers, of which `first` was asked before `second` in each round.
-fn proof(first: &[Sample], second: &[Sample]) -> Option<&'static str> {
+/// Returns the proof that two servers are not in one ensemble, or `None` if their samples prove
+/// nothing. In each round, `first` was sampled before `second`.
+fn find_proof(first: &[Sample], second: &[Sample]) -> Option<&'static str> {
     let one = first_if_stable(first)?;
     let other = first_if_stable(second)?;
     let falls = |from: &[Sample], to: &[Sample]| from.iter().zip(to).all(|(a, b)| a.exceeds(b));
@@ -80,7 +81,8 @@ fn proof(first: &[Sample], second: &[Sample]) -> Option<&'static str> {
     }
 }
 
-/// Returns the first sample, unless the server has restarted or changed its role since.
+/// Returns the first sample, or `None` if the later samples show a restart, a new epoch or a new
+/// role.
 fn first_if_stable(samples: &[Sample]) -> Option<&Sample> {
     let continues =
         |a: &Sample, b: &Sample| a.role == b.role && a.epoch() == b.epoch() && !a.exceeds(b);
@@ -90,14 +92,14 @@ fn first_if_stable(samples: &[Sample]) -> Option<&Sample> {
 impl Sample {
     fn parse(srvr: &str) -> Option<Self> {
         let ServerStatus::Serving(role, zxid) = ServerStatus::parse(srvr) else { return None };
-        let received = srvr.lines().find_map(|line| line.strip_prefix("Received: "))?;
-        Some(Self { role, zxid, received: received.trim().parse().ok()? })
+        let packets_received = srvr.lines().find_map(|line| line.strip_prefix("Received: "))?;
+        Some(Self { role, zxid, packets_received: packets_received.trim().parse().ok()? })
     }
 
-    /// Whether a counter is higher than in `later`, so that the two samples cannot come from one
-    /// server.
+    /// Whether this sample's zxid or packet count is higher than in `later`. If so, the two samples
+    /// cannot come from one server.
     fn exceeds(&self, later: &Self) -> bool {
-        self.zxid > later.zxid || self.received > later.received
+        self.zxid > later.zxid || self.packets_received > later.packets_received
     }
 
     fn epoch(&self) -> i64 {
@@ -116,13 +118,14 @@ mod tests {
     const EPOCH: i64 = 1 << 32;
 
     fn server(role: ServerRole, zxids: [i64; SAMPLE_ROUNDS]) -> [Sample; SAMPLE_ROUNDS] {
-        zxids.map(|zxid| Sample { role, zxid, received: 0 })
+        zxids.map(|zxid| Sample { role, zxid, packets_received: 0 })
     }
 
     #[test]
     fn standalone_server_beside_another_and_two_leaders_of_one_epoch_are_proof() {
-        let counting =
-            |from: u64| [0, 1, 2].map(|n| Sample { role: Standalone, zxid: 5, received: from + n });
+        let counting = |from: u64| {
+            [0, 1, 2].map(|n| Sample { role: Standalone, zxid: 5, packets_received: from + n })
+        };
         for (one, other) in [
             (server(Standalone, [1, 2, 3]), server(Standalone, [7, 8, 9])),
             (counting(10), counting(20)),
@@ -130,7 +133,7 @@ mod tests {
             (server(Leader, [EPOCH + 1; 3]), server(Leader, [EPOCH + 2; 3])),
         ] {
             assert!(
-                proof(&one, &other).is_some() && proof(&other, &one).is_some(),
+                find_proof(&one, &other).is_some() && find_proof(&other, &one).is_some(),
                 "{one:?} {other:?}"
             );
         }
@@ -139,7 +142,7 @@ mod tests {
     #[test]
     fn what_one_ensemble_can_answer_is_no_proof() {
         let mut joins = server(Learner, [EPOCH; 3]);
-        joins[0] = Sample { role: Standalone, zxid: 4, received: 0 };
+        joins[0] = Sample { role: Standalone, zxid: 4, packets_received: 0 };
         for (what, one, other) in [
             ("two addresses", server(Standalone, [1, 3, 5]), server(Standalone, [2, 4, 6])),
             ("an idle server", server(Leader, [EPOCH; 3]), server(Leader, [EPOCH; 3])),
@@ -150,7 +153,7 @@ mod tests {
             ("ClickHouse Keeper", server(Leader, [5; 3]), server(Leader, [9; 3])),
             ("a follower that lags", server(Leader, [EPOCH + 9; 3]), server(Learner, [EPOCH; 3])),
         ] {
-            assert_eq!(proof(&one, &other), None, "{what}");
+            assert_eq!(find_proof(&one, &other), None, "{what}");
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::security::Security;
 /// A server's status, from its reply to `srvr`. Servers allow that word by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServerStatus {
-    /// The server has a quorum, and this zxid.
+    /// The server has a quorum. The fields are its role and its last zxid.
     Serving(ServerRole, i64),
     ReadOnly,
     NoQuorum,
@@ -27,7 +27,7 @@ pub(super) enum ServerRole {
 impl ServerStatus {
     pub(super) fn parse(srvr: &str) -> Self {
         let mode = srvr.lines().find_map(|line| line.strip_prefix("Mode: "));
-        match (mode, served_zxid(srvr)) {
+        match (mode, parse_zxid(srvr)) {
             (Some("read-only"), _) => Self::ReadOnly,
             (Some("leader"), Some(zxid)) => Self::Serving(ServerRole::Leader, zxid),
             (Some("standalone"), Some(zxid)) => Self::Serving(ServerRole::Standalone, zxid),
@@ -38,8 +38,9 @@ impl ServerStatus {
         }
     }
 
-    /// Returns why such a server closes the connection of a client that has seen `last_zxid`.
-    pub(super) fn cause(self, last_zxid: i64, security: &Security) -> Option<String> {
+    /// Returns why a server with this status closes the connection of a client that has seen
+    /// `last_zxid`. Returns `None` if the status does not explain the close.
+    pub(super) fn close_reason(self, last_zxid: i64, security: &Security) -> Option<String> {
         Some(match self {
             Self::Serving(_, zxid) if zxid < last_zxid => format!(
                 "the server is behind: it has zxid {zxid:#x}, and this client has seen \
@@ -57,12 +58,12 @@ impl ServerStatus {
     }
 }
 
-fn served_zxid(srvr: &str) -> Option<i64> {
+fn parse_zxid(srvr: &str) -> Option<i64> {
     let line = srvr.lines().find_map(|line| line.strip_prefix("Zxid: 0x"))?;
     u64::from_str_radix(line.trim(), 16).ok().map(|zxid| zxid as i64)
 }
 
-pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const PROBE_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
@@ -71,7 +72,7 @@ mod tests {
     #[test]
     fn the_zxid_of_srvr_is_read_in_hex() {
         let text = "Zookeeper version: 3.8.0\nZxid: 0x1000000f2\nMode: standalone\n";
-        assert_eq!(served_zxid(text), Some(0x1_0000_00f2));
-        assert_eq!(served_zxid("Zxid: none"), None);
+        assert_eq!(parse_zxid(text), Some(0x1_0000_00f2));
+        assert_eq!(parse_zxid("Zxid: none"), None);
     }
 }
