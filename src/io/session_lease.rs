@@ -4,7 +4,7 @@
 //! when a server reports that the session has expired, when the client closes, or when the session
 //! *may* have expired: no request sent within the last session timeout was answered. The local
 //! clock decides this last case, without a server. The lease then ends a [`margin`] before the
-//! timeout, so before a server can give the session's locks to another client.
+//! timeout, and therefore before a server can give the session's locks to another client.
 //!
 //! A follower that is cut off from its leader keeps answering reads and pings until it notices
 //! (`syncLimit` ticks), while the leader expires the session. So while the lease is in use, only

@@ -64,7 +64,7 @@ pub struct Stats {
     pub callbacks_waiting: usize,
 }
 
-/// The numbers of completed requests of one operation. Each request counts under one
+/// Counts the requests of one operation that have ended. Each request counts under one
 /// [`RequestOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
