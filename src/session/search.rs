@@ -156,7 +156,8 @@ struct DialRound {
     begins_at: Instant,
     /// Addresses to try before the next host has its turn.
     addresses: VecDeque<(Host, SocketAddr)>,
-    /// The time from which the hosts may have their turns. Only `addresses` are tried earlier.
+    /// No host gets its turn before this time. Until then, only the entries of `addresses` are
+    /// tried.
     turns_begin_at: Instant,
     /// The number of hosts that have not had their turn.
     turns_left: usize,

@@ -37,7 +37,7 @@ impl<'a> EnsurePath<'a> {
         let repeat =
             if call.retries_until_deadline() { Repeat::Idempotent } else { Repeat::IfNotApplied };
         let mut walk =
-            client.walk_parents(path, PathModes { leaf: self.mode, parents: self.parents });
+            client.new_parent_walk(path, PathModes { leaf: self.mode, parents: self.parents });
         loop {
             match walk.next_step() {
                 ParentStep::Create { node, mode, is_implicit } => {
@@ -70,7 +70,7 @@ impl<'a> EnsurePath<'a> {
 
 impl Client {
     /// Begins a walk to `path` with this handle's chroot and its mode for parents.
-    pub(in crate::client) fn walk_parents(&self, path: &str, modes: PathModes) -> ParentWalk {
+    pub(in crate::client) fn new_parent_walk(&self, path: &str, modes: PathModes) -> ParentWalk {
         let (epoch, _) = self.shared().epoch_and_state();
         let default_mode = if self.shared().lacks_feature(ServerFeature::Containers, epoch) {
             CreateMode::Persistent

@@ -1,4 +1,4 @@
-//! The figures in the text format of Prometheus, version 0.0.4.
+//! Formats `Stats` in the Prometheus text exposition format 0.0.4.
 
 use std::fmt::{Display, Write};
 use std::time::Duration;

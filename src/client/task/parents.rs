@@ -23,7 +23,7 @@ impl ParentCreation {
     pub(crate) fn for_node(session: &Client, path: &str, acl: &[Acl]) -> Self {
         let parent = path::parent(path).unwrap_or("/");
         Self {
-            walk: session.walk_parents(parent, PathModes { leaf: None, parents: None }),
+            walk: session.new_parent_walk(parent, PathModes { leaf: None, parents: None }),
             acl: session.scope().acl_of_parents(acl).to_vec(),
             create: TaskRequest::default(),
             exists: ExistsRequest::default(),

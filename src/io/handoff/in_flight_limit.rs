@@ -138,7 +138,8 @@ impl InFlightLimit {
         self.packed_counts.fetch_add(pack(0, bytes), Ordering::AcqRel);
     }
 
-    /// Acquires the permits if both limits allow it, and `is_allowed` accepts the current word.
+    /// Acquires the permits if both limits allow it, and `is_allowed` accepts the current value of
+    /// `packed_counts`.
     fn acquire_if(&self, n: usize, bytes: usize, is_allowed: impl Fn(u64) -> bool) -> bool {
         // Compare and swap, because adding first and undoing it would exceed the limit for a
         // moment, and refuse another caller wrongly.

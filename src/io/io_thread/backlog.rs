@@ -34,7 +34,7 @@ impl IoThread {
     }
 
     /// Submits the postponed requests whose backoff has ended.
-    pub(super) fn resume_due_postponed(&mut self, now: Instant) {
+    pub(super) fn resubmit_due_requests(&mut self, now: Instant) {
         for submit in self.take_postponed(|at| at <= now) {
             self.on_submit(submit, now);
         }

@@ -273,7 +273,7 @@ impl IoThread {
             // Requests that a server without a quorum refused need not wait any longer.
             self.resume_all_postponed(now);
         } else {
-            self.resume_due_postponed(now);
+            self.resubmit_due_requests(now);
         }
         self.send_backlog(now);
     }

@@ -378,7 +378,7 @@ impl IoThread {
             }
         }
         if !self.postponed.is_empty() {
-            self.resume_due_postponed(now);
+            self.resubmit_due_requests(now);
         }
         if self.next_callback_sweep.is_some_and(|at| now >= at) {
             self.sweep_callbacks(now);

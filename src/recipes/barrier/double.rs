@@ -429,9 +429,9 @@ enum BarrierStatus {
     Closed(Existence, Option<Watch>),
 }
 
-/// Returns the zxid that created `ready`. If `ready` is hidden, derives the zxid from `node`, the
-/// stat of the barrier's node: the transaction that creates `ready` changes both the data and the
-/// children of that node.
+/// Returns the zxid that created `ready`. If this client may not read `ready`, derives the zxid
+/// from `node`, the stat of the barrier's node: the transaction that creates `ready` changes both
+/// the data and the children of that node.
 fn ready_czxid(ready: Existence, node: &Stat) -> Option<i64> {
     match ready {
         Existence::Present(stat) => Some(stat.czxid),

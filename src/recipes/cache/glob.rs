@@ -199,7 +199,7 @@ impl Glob {
                 return Ok(Some(news));
             }
         }
-        self.tree.try_find(&self.target, "try_wait", |tree| next_news(tree, from))
+        self.tree.try_find(&self.target, "try_wait", |tree| next_changes(tree, from))
     }
 
     /// Ends all current waits on this handle and its clones.
@@ -219,7 +219,7 @@ impl Glob {
                     }
                 }
                 let news = call.wait_until(&[&self.tree.waiters, &shared.waiters], || {
-                    let news = self.tree.lock().find_or_end(call, |tree| next_news(tree, from));
+                    let news = self.tree.lock().find_or_end(call, |tree| next_changes(tree, from));
                     if news.is_some() || connection() != checked { Some(news) } else { None }
                 })?;
                 if let Some(news) = news {
@@ -249,7 +249,7 @@ impl Glob {
     }
 }
 
-fn next_news(tree: &mut Tree, from: i64) -> Option<GlobNews> {
+fn next_changes(tree: &mut Tree, from: i64) -> Option<GlobNews> {
     if !tree.is_filled {
         return None;
     }

@@ -162,8 +162,8 @@ impl History {
 
     /// Notes that a node does not exist, whether it was read or not.
     pub(crate) fn note_missing(&mut self, path: &str) {
-        // If a node is deleted before its first read, only a later list of its parent shows that.
-        // Once the root is deleted, there is no such list.
+        // If a node is deleted before its first read, only listing its parent again reveals the
+        // deletion. Once the root is deleted, no parent is left to list.
         self.has_unknown_deletions |=
             !self.is_filled && !self.initial_child_lists.is_empty() && *path == *self.root;
     }
@@ -297,9 +297,9 @@ impl History {
         self.start_zxids.get(&from).copied().unwrap_or(from)
     }
 
-    /// Whether a caller that began at `start_zxid` may have missed deletions below this node. It
-    /// has missed none if it began at 0, or if the node is newer than `start_zxid`. A newer root is
-    /// an exception, because no parent reports that the old root was deleted.
+    /// Whether a caller that began at `start_zxid` may have missed deletions below this node. That
+    /// is possible if the node already existed then. It is also possible for a newer root, because
+    /// no parent reports the old root's deletion. A caller that began at 0 has missed nothing.
     fn is_unclear(&self, (_, path, czxid): &(i64, Arc<str>, i64), start_zxid: i64) -> bool {
         start_zxid > 0 && (*czxid <= start_zxid || *path == self.root)
     }

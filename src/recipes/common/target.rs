@@ -89,7 +89,7 @@ impl Target {
 
     /// Whether the handle continues in the next session after an expiry. False for a handle that is
     /// bound to one session.
-    pub(crate) fn may_renew_session(&self) -> bool {
+    pub(crate) fn survives_session_expiry(&self) -> bool {
         self.client.scope().pinned_epoch.is_none()
     }
 

@@ -230,7 +230,7 @@ impl LatchState {
                 client_log!(Warn, client.label(), "{path}: the listener of the latch panicked");
             }
         };
-        let may_renew = queue.target.may_renew_session();
+        let may_renew = queue.target.survives_session_expiry();
         while !work.is_closed() {
             let mut candidate = None;
             let elected = work.run_until_closed(client, "latch", path, |call| {
@@ -238,8 +238,8 @@ impl LatchState {
                     campaign(queue, session, &mut candidate, old_nodes, call)
                 })
             });
-            // After a close, release the node here, so that `close` waits for it. Otherwise its
-            // drop deletes it in the background.
+            // If the latch was closed, delete the node here, so that `close` waits for the
+            // deletion. Dropping `hold` would only delete the node in the background.
             if let Some(hold) = candidate.take_if(|_| work.is_closed()) {
                 return ignore_lost(hold.release("close"));
             }

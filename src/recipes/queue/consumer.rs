@@ -356,7 +356,7 @@ impl<I> ConsumerThread<'_, I> {
                     Err(source)
                 }
             };
-            self.worker.finish_round(round, self.target.may_renew_session())?;
+            self.worker.finish_round(round, self.target.survives_session_expiry())?;
         }
         Ok(())
     }

@@ -51,7 +51,7 @@ impl QueueDirectory {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<Transaction<'static>> {
-        if let Some(check) = check_for_last_numbers(entries, target, session, call)? {
+        if let Some(check) = directory_write_if_exhausted(entries, target, session, call)? {
             return Ok(check);
         }
         if self.needs_write(stat) {
@@ -77,7 +77,7 @@ impl QueueDirectory {
 
 /// Returns the write to the directory that a transaction needs if one of `entries` has an exhausted
 /// number. Returns `None` if no entry has, or if this client may not write the directory.
-pub(crate) fn check_for_last_numbers(
+pub(crate) fn directory_write_if_exhausted(
     entries: &[QueueEntry],
     target: &Target,
     client: &Client,

@@ -291,8 +291,8 @@ fn children_ever_created(stat: &Stat) -> u32 {
 /// as the reads that verify a cache.
 const MIN_CACHED_NAMES: usize = 100;
 
-/// One event costs about as much as this many names in a listing. So a consumer of a busy queue
-/// sets no watch, which would send it every change of every other consumer.
+/// One event costs about as much as this many names in a listing. So a consumer sets no watch on a
+/// busy queue: the watch would deliver an event for each change by any other consumer.
 const NAMES_PER_EVENT: usize = 16;
 
 /// The last sequence number. From here on, the server no longer counts the children.

@@ -7,7 +7,7 @@ use crate::client::op::{self, Version};
 use crate::error::{Error, Result};
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::directory::check_for_last_numbers;
+use crate::recipes::queue::directory::directory_write_if_exhausted;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::reader::{Consistency, ItemFilter, QueueReader};
 use crate::recipes::queue::removal::{NodeRemoval, OPS_WITH_HOLD, RemovalOutcome};
@@ -72,7 +72,7 @@ impl ItemStore {
         };
         let mut removals: Vec<_> = entries.iter().map(removal).collect();
         while !removals.is_empty() {
-            let check = check_for_last_numbers(entries, &self.target, client, call)?;
+            let check = directory_write_if_exhausted(entries, &self.target, client, call)?;
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
                 RemovalOutcome::Removed => break,
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {

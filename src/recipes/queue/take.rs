@@ -190,6 +190,6 @@ impl ItemStore {
     fn continues_in_next_session(&self, error: &Error) -> bool {
         matches!(error, Error::SessionExpired { .. })
             && error.applied() == Applied::No
-            && self.target.may_renew_session()
+            && self.target.survives_session_expiry()
     }
 }

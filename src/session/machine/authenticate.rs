@@ -365,8 +365,9 @@ fn send_token<T, W>(link: &mut Link<T, W>, token: &Secret, now: Instant) {
     link.send(&frame, Sent::new(Owner::Sasl, OpCode::Sasl), None, now);
 }
 
-/// Servers raise a short session timeout to two of their ticks, which is 4 s by default. When the
-/// time limit of a login is computed, a raised timeout counts only up to this value.
+/// Servers raise a short session timeout to two of their ticks, which is 4 s by default. The
+/// deadline of a login uses the negotiated timeout, capped at this value or the requested timeout,
+/// whichever is larger.
 const MAX_RAISED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of failed logins in a row after which the session may be given up. Fewer failures may

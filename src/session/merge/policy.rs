@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 /// How the reads of one connection are merged.
 #[derive(Debug)]
 pub(crate) struct MergePolicy {
-    /// Whether the server knows multi_read.
+    /// Whether merging is enabled. It needs a server that supports `multiRead`.
     is_on: bool,
     /// The expected size of the reply to one read. A larger reply raises it at once, and smaller
     /// replies lower it slowly.

@@ -1,5 +1,5 @@
-//! Follows the events of one session: takes those that have arrived, reads the nodes that they
-//! name, and declares the tree fresh when none is left.
+//! Follows the events of one session: drains the queued events, reads the affected nodes, and marks
+//! the tree fresh when no event is left.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -98,8 +98,9 @@ impl Follower {
                         self.reread = self.watches.schedule_reread(sync);
                     }
                     sync.tree.change(|tree| tree.settle_up_to(seen_zxid));
-                    // A batch settles only the transactions that were seen before it. So a tree
-                    // that is never idle counts as filled only after the second batch.
+                    // A batch of reads covers only the transactions that were seen before the batch
+                    // began. So if events never stop, the first load is complete only after the
+                    // second batch.
                     if std::mem::replace(&mut self.has_read_batch, true) {
                         sync.tree.change(Tree::note_filled);
                         sync.root_access.set(RootAccess::Granted);

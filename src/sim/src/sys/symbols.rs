@@ -328,7 +328,8 @@ unsafe fn concat_buffers(parts: *const iovec, count: usize) -> Vec<u8> {
 }
 
 unsafe fn read_address(address: *const sockaddr) -> Result<SocketAddr> {
-    // Both families have the port after the family, and differ in what follows.
+    // The port is at offset 2 in both `sockaddr_in` and `sockaddr_in6`. The IP address is at offset
+    // 4 or 8.
     let raw = address.cast::<u8>();
     let port = u16::from_be_bytes(*raw.add(2).cast());
     match c_int::from((*address).sa_family) {
