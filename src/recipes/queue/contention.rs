@@ -79,17 +79,16 @@ impl Contention {
 }
 
 /// Bounds the time for which a consumer ignores a queue that has items. Each return from a backoff
-/// costs a dozen requests or more, so a low bound floods the server: with 20 ms, 16 simulated
-/// consumers need 28 % more time.
+/// costs a dozen requests or more, so a low bound floods the server.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Each item that a consumer gets shortens its backoff by this fraction (1/16). So the backoff
 /// settles where a consumer gets about eleven items between two backoffs, and the cost of a return
-/// is shared among these items. Without the decay, 16 simulated consumers need 7 % more time.
+/// is shared among these items.
 const BACKOFF_DECAY: u32 = 16;
 
 /// The read-ahead after a conflict. It saves the round trip of a new read if other consumers have
-/// taken up to this many items. With 1, 16 simulated consumers need 24 % more time.
+/// taken up to this many items.
 const READ_AHEAD: usize = 4;
 
 /// Bounds the reads that may be in vain. The client merges about this many reads into one request.

@@ -245,6 +245,5 @@ impl QueueReader<'_> {
 }
 
 /// One read costs about as much as this many names in a listing. So a consumer that is far behind
-/// lists the queue, instead of reading thousands of nodes one by one. With 1, 16 simulated
-/// consumers need 6 % more time and almost twice the reads.
+/// lists the queue, instead of reading thousands of nodes one by one.
 const NAMES_PER_READ: usize = 8;
