@@ -162,6 +162,10 @@ impl Lock {
         self.0.revoke(contender)
     }
 
+    pub(super) fn client(&self) -> &Client {
+        &self.0.target.client
+    }
+
     pub(crate) fn into_queue(self) -> LockQueue {
         self.0
     }

@@ -98,6 +98,7 @@ impl ReentrantLock {
 
     /// Returns another guard if this thread holds the lock.
     fn reenter(&self, op: &'static str) -> Result<Option<ReentrantGuard>> {
+        self.lock.client().check_fork(op, self.lock.path())?;
         let own = self.guards_by_thread.lock().get(&thread::current().id()).and_then(Weak::upgrade);
         let Some(guard) = own else { return Ok(None) };
         if !guard.is_held() {

@@ -85,6 +85,7 @@ impl Revocation {
     fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
         let session = self.session.clone();
         let path = self.path.clone();
+        session.check_fork(op, &path)?;
         // This fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);

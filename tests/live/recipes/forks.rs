@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::election::CloseMode;
 use zookeeper_blocking::recipes::value::{ConfigurationProblem, from_text};
-use zookeeper_blocking::recipes::{Cache, Configuration, DataWatch, Election, Glob, Party};
+use zookeeper_blocking::recipes::{
+    Cache, Configuration, DataWatch, Election, Glob, Lock, Party, ReentrantLock,
+};
 use zookeeper_blocking::{CreateMode, Error, Result, SessionState, WatchWait};
 
 use crate::fixtures::clients::patience;
@@ -92,4 +94,23 @@ fn waits_without_a_request_end_at_once_in_a_forked_child() {
         ]
     });
     assert!(latch.expect("open").has_leadership());
+}
+
+#[test]
+fn held_lock_in_a_forked_child_reports_the_fork_and_not_a_loss() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let lock = ReentrantLock::new(Lock::new(&client, "/lock").expect("legal"));
+    let guard = lock.acquire().expect("free");
+    let revocable = Lock::new(&client, "/other").expect("legal").acquire().expect("free");
+    let mut revocation = revocable.revocation().expect("held");
+    check_in_child(|| {
+        [
+            is_forked(lock.acquire()),
+            is_forked(lock.try_acquire()),
+            is_forked(revocation.is_requested()),
+            is_forked(revocation.wait_requested(Duration::MAX)),
+        ]
+    });
+    assert!(guard.is_held());
 }
