@@ -157,7 +157,9 @@
 //!   the handle concurrently has its own copy of the names, and the handle keeps up to 16 copies.
 //!   `contains` and `remove` search all names.
 //!
-//! The handle lists the queue again in these cases:
+//! The handle lists the queue again in the following cases. A call that learns this from its first
+//! round trip reads its items twice, and needs four round trips. It needs two more if it also sets
+//! the watch.
 //!
 //! | case | what lists the queue |
 //! |---|---|
@@ -166,7 +168,7 @@
 //! | this client may not read an item, so the servers do not report it | the same; if the client may read the other items, a wait notices that item within 2 s |
 //! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
 //! | the [numbers have run out](#when-the-numbers-run-out) | every call |
-//! | the queue's node has children that are not items | `count`, and a put into a full queue |
+//! | the queue's node has children that are not items | `count`, a put into a full queue, and possibly the next call after such a child was created |
 
 // | question | file |
 // |---|---|
