@@ -174,7 +174,7 @@ pub(crate) fn errno() -> c_int {
     unsafe { *libc::__errno_location() }
 }
 
-/// Sets `errno`, which tells the caller why `zookeeper_init` has returned null.
+/// Sets `errno`, which reports why `zookeeper_init` has returned null.
 pub(crate) fn set_errno(code: c_int) {
     // SAFETY: the function returns the address of the calling thread's `errno`.
     unsafe { *libc::__errno_location() = code };

@@ -123,7 +123,7 @@ pub(crate) fn wait_until(
     }
 }
 
-/// Abandons a call; see [`Slot::abandon`]. If the request is still unsent, tells the IO thread to
+/// Abandons a call; see [`Slot::abandon`]. If the request is still unsent, asks the IO thread to
 /// drop it now instead of keeping it until the next connection.
 ///
 /// In a forked child, the request belongs to the parent, and the slot's mutex may be locked.

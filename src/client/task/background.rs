@@ -48,7 +48,7 @@ struct RetryState {
     pacer: RetryPacer,
 }
 
-/// Decides from the data and the stat of a node whether it is ours, and may be deleted.
+/// Decides from the data and the stat of a node whether this client owns it.
 pub(crate) type OwnershipCheck = Box<dyn Fn(&[u8], &Stat) -> bool + Send>;
 
 impl Background {
