@@ -11,6 +11,7 @@ use crate::kernel::clock::{TRUE_RATE, nanos};
 use crate::kernel::tcp::FlowFaults;
 use crate::kernel::{self, Kernel, ProcessId};
 use crate::mutex::locked;
+use crate::sys::HeapAccount;
 use crate::threads;
 
 type MainFunction = Arc<dyn Fn() + Send + Sync>;
@@ -55,6 +56,7 @@ impl Process {
             it.is_killed = false;
             it.has_ended = false;
             it.start_count += 1;
+            it.heap = HeapAccount::open();
             it.resume(kernel.now);
         });
         self.inspect(|| {
@@ -74,7 +76,7 @@ impl Process {
     fn inject_fault(self, what: fmt::Arguments<'_>, cause: impl FnOnce(&mut Kernel)) {
         let event = format!("{self} {what}");
         kernel::with(|kernel| {
-            kernel.record_event(event);
+            kernel.record_event(&event);
             cause(kernel);
         });
     }
@@ -101,6 +103,17 @@ impl Process {
         Duration::from_nanos(kernel::with(|kernel| {
             kernel.processes[self.0].time_paused(kernel.now)
         }))
+    }
+
+    /// Returns the bytes that its threads have allocated since its last start, and that nobody has
+    /// freed yet. Use it to check that a process does not grow with the work that it has done.
+    ///
+    /// Memory counts for the process that has allocated or last resized it, whoever holds or frees
+    /// it. The simulator's own records, such as events and socket buffers, count for no process.
+    /// Only `malloc` and its relatives are counted, so stacks and a `#[global_allocator]` that maps
+    /// its own memory are not.
+    pub fn heap_bytes(self) -> usize {
+        self.with_state(|it| it.heap.bytes())
     }
 
     /// Runs `act` [atomically](crate::Sim::atomically) with this process's clock, even if the

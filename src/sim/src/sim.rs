@@ -153,7 +153,7 @@ impl Sim {
     pub fn heal(self) {
         threads::atomically(None, || {
             kernel::with(|kernel| {
-                kernel.record_event("all faults end".to_owned());
+                kernel.record_event("all faults end");
                 kernel.heal_network();
                 for id in 0..kernel.processes.len() {
                     kernel.processes[id].resume(kernel.now);

@@ -137,6 +137,66 @@ fn memory_keeps_its_contents_and_alignment() {
 }
 
 #[test]
+fn heap_bytes_follow_the_allocations_of_one_start() {
+    static SHARED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+    check(5, |sim| {
+        let idle = sim.process("idle", || sleep(100 * SECOND));
+        let process = sim.process("owner", || {
+            for capacity in [1_000, 1_001, 70_000, 5_000] {
+                sleep(SECOND);
+                let mut shared = SHARED.lock().unwrap();
+                shared.reserve_exact(capacity);
+                shared.shrink_to(capacity);
+            }
+            sleep(100 * SECOND);
+        });
+        sleep(SECOND / 2);
+        let base = process.heap_bytes();
+        let idle_base = idle.heap_bytes();
+        for capacity in [1_000, 1_001, 70_000, 5_000] {
+            sleep(SECOND);
+            assert_eq!(process.heap_bytes(), base + capacity);
+        }
+        *SHARED.lock().unwrap() = Vec::new();
+        assert_eq!(process.heap_bytes(), base);
+
+        process.restart();
+        sleep(SECOND * 3 / 2);
+        assert_eq!(process.heap_bytes(), base + 1_000);
+        process.restart();
+        sleep(SECOND / 2);
+        *SHARED.lock().unwrap() = Vec::new();
+        assert_eq!(process.heap_bytes(), base);
+        assert_eq!(idle.heap_bytes(), idle_base);
+    });
+}
+
+#[test]
+fn heap_bytes_leave_out_ended_threads_and_the_records_of_the_simulator() {
+    check(5, |sim| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let process = sim.process("busy", move || {
+            let work = move || {
+                log::info!("a record at {:?}", sim.now());
+                println!("a line");
+                sim.sometimes(&format!("{:?}", sim.now()), true);
+                assert!(sim.fault("Own", "a fault"));
+                TcpStream::connect(address).unwrap().write_all(&[0; 1_000]).unwrap();
+            };
+            let own = sim.current_process().unwrap();
+            let mut sizes = [0; 50];
+            for size in &mut sizes {
+                thread::Builder::new().name("work".into()).spawn(work).unwrap().join().unwrap();
+                *size = own.heap_bytes();
+            }
+            assert_eq!(sizes[1..], [sizes[1]; 49]);
+        });
+        sim.eventually("it ends", 60 * SECOND, || process.has_ended());
+    });
+}
+
+#[test]
 fn stream_keeps_its_bytes_and_makes_the_sender_wait() {
     check(5, |sim| {
         let (_, address) = echo(sim);

@@ -19,6 +19,7 @@ use self::files::Descriptor;
 use self::scheduler::{Scheduler, Thread, ThreadId};
 use self::tcp::LinkFaults;
 use crate::outcome::{Job, SeedOutcome};
+use crate::sys::HeapAccount;
 
 const MAX_EVENTS: usize = 50_000;
 
@@ -31,13 +32,20 @@ pub(crate) fn install(kernel: Kernel) {
     }
 }
 
-/// Calls `act` with the kernel. Returns `None` if there is no simulation or the kernel is locked.
+/// Returns `None` outside a simulation, and if the kernel is in use.
+///
+/// What `act` allocates is charged to no process. So `act` copies the text that the kernel keeps.
 pub(crate) fn try_with<T>(act: impl FnOnce(&mut Kernel) -> T) -> Option<T> {
-    match KERNEL.try_lock() {
-        Ok(mut kernel) => kernel.as_mut().map(act),
-        Err(TryLockError::Poisoned(kernel)) => kernel.into_inner().as_mut().map(act),
-        Err(TryLockError::WouldBlock) => None,
-    }
+    let mut slot = match KERNEL.try_lock() {
+        Ok(slot) => slot,
+        Err(TryLockError::Poisoned(slot)) => slot.into_inner(),
+        Err(TryLockError::WouldBlock) => return None,
+    };
+    let kernel = slot.as_mut()?;
+    HeapAccount::SIMULATOR.select();
+    let result = act(kernel);
+    kernel.processes[kernel.threads[kernel.running_thread].process].heap.select();
+    Some(result)
 }
 
 pub(crate) fn with<T>(act: impl FnOnce(&mut Kernel) -> T) -> T {
@@ -60,6 +68,8 @@ pub(crate) struct ProcessState {
     pub(crate) is_killed: bool,
     /// Whether the process's main function has returned.
     pub(crate) has_ended: bool,
+    /// The memory that its threads have allocated since its last start.
+    pub(crate) heap: HeapAccount,
     paused_until: Nanos,
     /// The total length of the process's pauses, up to `paused_until`.
     total_pause_time: Nanos,
@@ -194,20 +204,16 @@ impl Kernel {
         self.add_to_digest(bytes.len() as u64);
     }
 
-    pub(crate) fn record_event(&mut self, text: String) {
+    pub(crate) fn record_event(&mut self, text: &str) {
         self.log(text, false);
     }
 
-    pub(crate) fn log(&mut self, text: String, is_debug: bool) {
+    pub(crate) fn log(&mut self, text: &str, is_debug: bool) {
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
-        self.events.push_back(LogEntry {
-            time: self.now,
-            thread: self.running_thread,
-            text,
-            is_debug,
-        });
+        let text = text.to_owned();
+        self.events.push_back(LogEntry { time: self.now, thread: self.running_thread, text, is_debug });
     }
 
     /// Adds printed text to the events. `eprintln!` writes a line in several pieces.
@@ -215,7 +221,7 @@ impl Kernel {
         self.partial_line.push_str(text);
         while let Some(end) = self.partial_line.find('\n') {
             let line = self.partial_line.drain(..=end).collect::<String>();
-            self.record_event(line.trim_end().to_owned());
+            self.record_event(line.trim_end());
         }
     }
 
@@ -232,7 +238,7 @@ impl Kernel {
         }
         let text = format!("{name}: {what}");
         self.outcome.faults.push((name, format!("{} {text}", clock::seconds(self.now))));
-        self.record_event(format!("FAULT {text}"));
+        self.record_event(&format!("FAULT {text}"));
         true
     }
 

@@ -175,7 +175,7 @@ impl Kernel {
         if let Some((calls, time)) = process.planned_pause.take() {
             if calls == 0 {
                 process.pause(time, self.now);
-                self.record_event("the pause begins".to_owned());
+                self.record_event("the pause begins");
                 return Ok(Some(0));
             }
             process.planned_pause = Some((calls - 1, time));

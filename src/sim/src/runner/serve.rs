@@ -89,7 +89,7 @@ impl log::Log for EventLogger {
     fn log(&self, record: &log::Record<'_>) {
         if thread_mode::is_simulated() {
             let text = record.args().to_string();
-            kernel::with(|kernel| kernel.log(text, record.level() >= log::Level::Debug));
+            kernel::with(|kernel| kernel.log(&text, record.level() >= log::Level::Debug));
         }
     }
 

@@ -2,9 +2,9 @@
 //!
 //! `parking_lot` hashes the addresses of locks, so addresses can change a run. This heap starts
 //! empty at a fixed address, whatever the process has done before. Only the running thread uses it,
-//! so it needs no lock.
+//! so it needs no lock. It charges each allocation to the account of a simulated process.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::{io, ptr};
 
 use libc::{c_int, c_void};
@@ -14,13 +14,78 @@ use crate::thread_mode::is_simulated;
 /// The heap's address. It fits into 39 bits, the smallest address space on 64-bit Linux.
 const HEAP_START: usize = 0x20_0000_0000;
 const HEAP_END: usize = HEAP_START + (16 << 30);
-/// The size of the header before each allocation: the block's address, and log2 of its size.
-const HEADER_BYTES: usize = size_of::<[usize; 2]>();
+/// Also the smallest alignment.
+const HEADER_BYTES: usize = size_of::<Header>();
 
 /// The first address that was never used. It is 0 until the heap is reserved.
 static NEXT_UNUSED: AtomicUsize = AtomicUsize::new(0);
 /// The head of the free list of each size class. A free block holds the address of the next block.
 static FREE_LISTS: [AtomicUsize; 64] = [const { AtomicUsize::new(0) }; 64];
+/// The account to which new allocations are charged.
+static CHARGED_ACCOUNT: AtomicU32 = AtomicU32::new(HeapAccount::SIMULATOR.0);
+
+/// Counts the bytes that were allocated for it, and not freed.
+///
+/// Its counter lies in this heap, so 32 bits of a [`Header`] can refer to it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct HeapAccount(u32);
+
+impl HeapAccount {
+    /// The account of the simulator's own records, which is the default.
+    pub(crate) const SIMULATOR: Self = Self(0);
+
+    /// Opens an empty account. Only the running thread may call it.
+    pub(crate) fn open() -> Self {
+        // SAFETY: only the running thread uses the heap.
+        let counter = unsafe { calloc(1, size_of::<AtomicUsize>()) };
+        assert!(is_in_heap(counter), "the memory of the seed is used up");
+        Self(compress(counter as usize))
+    }
+
+    /// Charges all further allocations to this account.
+    #[inline]
+    pub(crate) fn select(self) {
+        CHARGED_ACCOUNT.store(self.0, Relaxed);
+    }
+
+    pub(crate) fn bytes(self) -> usize {
+        self.counter().load(Relaxed)
+    }
+
+    fn counter(self) -> &'static AtomicUsize {
+        // SAFETY: accounts are used only after `reserve_heap`, and their counters are never freed.
+        unsafe { &*(expand_properties(self.0) as *const AtomicUsize) }
+    }
+}
+
+/// Precedes each allocation.
+#[derive(Clone, Copy)]
+struct Header {
+    /// The requested length, above 8 bits for log2 of the block's size.
+    len_and_class: usize,
+    /// The compressed address of the block.
+    block: u32,
+    account: HeapAccount,
+}
+
+impl Header {
+    fn len(self) -> usize {
+        self.len_and_class >> 8
+    }
+
+    fn class(self) -> usize {
+        self.len_and_class & 0xff
+    }
+}
+
+/// Turns an aligned address of this heap into 32 bits.
+fn compress(address: usize) -> u32 {
+    ((address - HEAP_START) / HEADER_BYTES) as u32
+}
+
+fn expand_properties(compressed: u32) -> usize {
+    HEAP_START + compressed as usize * HEADER_BYTES
+}
 
 unsafe extern "C" {
     fn __libc_malloc(len: usize) -> *mut c_void;
@@ -39,7 +104,8 @@ pub(crate) fn reserve_heap() -> io::Result<()> {
     {
         return Err(io::Error::other("cannot reserve 16 GiB of address space for the simulation"));
     }
-    NEXT_UNUSED.store(HEAP_START, Relaxed);
+    // The counter of `HeapAccount::SIMULATOR` comes first.
+    NEXT_UNUSED.store(HEAP_START + 2 * HEADER_BYTES, Relaxed);
     Ok(())
 }
 
@@ -60,14 +126,31 @@ unsafe fn allocate(len: usize, align: usize) -> (*mut c_void, bool) {
     }
     let block = if reused == 0 { unused } else { reused };
     let memory = (block + HEADER_BYTES).next_multiple_of(align);
-    *((memory - HEADER_BYTES) as *mut [usize; 2]) = [block, class];
+    charge(memory as _, len, compress(block), class);
     (memory as _, reused != 0)
 }
 
-/// Returns the header of `memory`, or `None` if `memory` does not belong to this heap.
-unsafe fn header(memory: *mut c_void) -> Option<[usize; 2]> {
-    let is_ours = (HEAP_START..NEXT_UNUSED.load(Relaxed)).contains(&(memory as usize));
-    if is_ours { Some(*memory.cast::<[usize; 2]>().sub(1)) } else { None }
+/// Writes the header of an allocation, and adds its length to the selected account.
+unsafe fn charge(memory: *mut c_void, len: usize, block: u32, class: usize) {
+    let account = HeapAccount(CHARGED_ACCOUNT.load(Relaxed));
+    *memory.cast::<Header>().sub(1) = Header { len_and_class: len << 8 | class, block, account };
+    let counter = account.counter();
+    counter.store(counter.load(Relaxed).wrapping_add(len), Relaxed);
+}
+
+/// Subtracts the length of an allocation from its account.
+fn refund(header: Header) {
+    let counter = header.account.counter();
+    counter.store(counter.load(Relaxed).wrapping_sub(header.len()), Relaxed);
+}
+
+fn is_in_heap(memory: *mut c_void) -> bool {
+    (HEAP_START..NEXT_UNUSED.load(Relaxed)).contains(&(memory as usize))
+}
+
+/// Returns the header of memory that belongs to this heap.
+unsafe fn header(memory: *mut c_void) -> Option<Header> {
+    if is_in_heap(memory) { Some(*memory.cast::<Header>().sub(1)) } else { None }
 }
 
 #[unsafe(no_mangle)]
@@ -96,11 +179,13 @@ unsafe extern "C" fn posix_memalign(out: *mut *mut c_void, align: usize, len: us
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn realloc(old: *mut c_void, len: usize) -> *mut c_void {
-    let Some([block, class]) = header(old) else {
+    let Some(header) = header(old) else {
         return if old.is_null() { malloc(len) } else { __libc_realloc(old, len) };
     };
-    let capacity = block + (1 << class) - old as usize;
+    let capacity = expand_properties(header.block) + (1 << header.class()) - old as usize;
     if len <= capacity {
+        refund(header);
+        charge(old, len, header.block, header.class());
         return old;
     }
     let new = malloc(len);
@@ -113,13 +198,14 @@ unsafe extern "C" fn realloc(old: *mut c_void, len: usize) -> *mut c_void {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn free(old: *mut c_void) {
-    match header(old) {
-        None => __libc_free(old),
-        Some([block, class]) if is_simulated() => {
-            *(block as *mut usize) = FREE_LISTS[class].load(Relaxed);
-            FREE_LISTS[class].store(block, Relaxed);
-        }
-        // A thread that has left the simulation runs concurrently, so it leaks the block.
-        Some(_) => {}
+    let Some(header) = header(old) else { return __libc_free(old) };
+    // An ending thread frees its handle after it has left the simulation. The next thread waits for
+    // its exit, so the counters do not depend on timing.
+    refund(header);
+    // A thread that has left the simulation may run concurrently, so it leaks the block.
+    if is_simulated() {
+        let block = expand_properties(header.block);
+        *(block as *mut usize) = FREE_LISTS[header.class()].load(Relaxed);
+        FREE_LISTS[header.class()].store(block, Relaxed);
     }
 }

@@ -25,7 +25,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-pub(crate) use self::heap::reserve_heap;
+pub(crate) use self::heap::{HeapAccount, reserve_heap};
 
 fn system_call(number: libc::c_long, [a, b, c]: [usize; 3]) -> libc::c_long {
     // SAFETY: the callers in this file pass numbers, or the address of a futex that they borrow.

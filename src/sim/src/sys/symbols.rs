@@ -59,8 +59,8 @@ replace! {
     };
     fn pthread_join(id: pthread_t, result: usize) -> c_int, if { threads::join(id as usize); false } => Ok(0);
     fn pthread_setname_np(id: pthread_t, name: *const c_char) -> c_int, if id == libc::pthread_self() => {
-        let name = CStr::from_ptr(name).to_string_lossy().into_owned();
-        kernel::with(|kernel| _ = kernel.current_thread().name.get_or_insert(name));
+        let name = CStr::from_ptr(name).to_string_lossy();
+        kernel::with(|kernel| _ = kernel.current_thread().name.get_or_insert_with(|| name.to_string()));
         Ok(0)
     };
     fn sched_yield() -> c_int, if true => { threads::yield_now(); Ok(0) };
