@@ -14,10 +14,11 @@ use crate::proto::code::Code;
 
 const MAX_IDENTITIES: usize = 1000;
 
+#[derive(Clone)]
 pub(super) struct Identities {
     address: IpAddr,
     /// Ids of the form `user:hash`.
-    digest_ids: Vec<String>,
+    digest_ids: Vec<Arc<str>>,
     is_super_user: bool,
 }
 
@@ -39,7 +40,7 @@ impl Identities {
             _ => return Err(Code::AuthFailed),
         };
         let hash = STANDARD.encode(sha1_smol::Sha1::from(text.as_bytes()).digest().bytes());
-        let id = format!("{}:{hash}", user_of_id(&text));
+        let id = Arc::<str>::from(format!("{}:{hash}", user_of_id(&text)));
         if !self.digest_ids.contains(&id) {
             if self.digest_ids.len() >= MAX_IDENTITIES {
                 return Err(Code::AuthFailed);
@@ -72,7 +73,7 @@ impl Identities {
     fn matches_acl_entry(&self, entry: &Acl) -> bool {
         match entry.scheme.as_str() {
             "world" => true,
-            "digest" => self.digest_ids.contains(&entry.id),
+            "digest" => self.digest_ids.iter().any(|id| **id == *entry.id),
             "ip" => {
                 IpNetwork::parse(&entry.id).is_some_and(|network| network.contains(self.address))
             }

@@ -17,6 +17,7 @@
 //! | how are snapshots and transactions stored? | [`storage`] |
 //! | when is a frame accepted, and in which order are replies sent? | `ensemble/connection.rs` |
 //! | which requests need the leader? | `ensemble/dispatch.rs` |
+//! | what happens to a request without a leader or a quorum? | `ensemble/leader.rs` |
 //! | when does a session begin, move and expire? | `ensemble/sessions.rs` |
 //! | who leads, who serves, and who is behind? | `ensemble/quorum.rs` |
 //!
@@ -30,6 +31,7 @@
 //! | time until the handshake | 10 s | the connection is closed |
 //! | identities of a connection | 1,000 | `AuthFailed`, and the connection is closed |
 //! | waiting requests of a connection | 64 MiB and one frame | the connection is closed |
+//! | requests that wait for the leader, or for a quorum | 128 MiB and one frame each | the sender's connection is closed |
 //! | nesting | no multi in a multi | `MarshallingError` |
 //! | the reply to a multiRead | 256 frames | `MarshallingError` |
 //! | the ACLs of a request, with `auth` expanded | 16 frames | `InvalidAcl` |
@@ -42,7 +44,8 @@
 //!   `MarshallingError`.
 //! * Text is sent as UTF-8. Apache's server writes a character beyond U+FFFF as two surrogates.
 //! * `/zookeeper/config` cannot be created. Apache's 3.4 allows that.
-//! * An election takes no time, and drops every write that was not committed.
+//! * An election takes no time. A write that was not committed survives it only if the old leader
+//!   wins. On Apache's servers, a follower that has logged the write can commit it too.
 
 mod auth;
 mod database;

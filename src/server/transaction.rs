@@ -27,7 +27,7 @@ pub enum NodeKind {
 pub struct Transaction {
     /// Its position in the log. The upper 32 bits are the epoch of the leader.
     pub zxid: i64,
-    /// When it was committed, in milliseconds since 1970.
+    /// When the leader ordered it, in milliseconds since 1970.
     pub time_ms: i64,
     /// The session that it belongs to, or 0 if the server acted by itself.
     pub session: i64,

@@ -90,14 +90,23 @@ impl Member {
 
     /// Cuts the member off from the other members, but not from its clients.
     ///
-    /// Until the [sync limit](super::Builder::sync_limit) has passed, the member answers pings, and
-    /// answers reads with old data. Meanwhile writes hang, and the leader may expire its sessions.
-    /// Then the member closes its connections. An isolated leader is replaced at that time.
+    /// For the [sync limit](super::Builder::sync_limit), it answers pings and reads with old data,
+    /// while writes hang and the leader may expire its sessions. Then it closes its connections. An
+    /// isolated leader is replaced at that time. Until then it decides to expire the sessions of the
+    /// other members, whose pings it cannot hear.
+    ///
+    /// A write, a close or a handshake that hangs can take effect after its client has closed the
+    /// connection:
+    ///
+    /// | the request hangs at | it takes effect |
+    /// |---|---|
+    /// | a follower | if the follower reaches the same leader again within the sync limit. A write is refused if its session has moved to another member by then |
+    /// | the leader | when that member has a quorum again, unless another member has led meanwhile. So do the leader's expiries and sweeps |
     pub fn isolate(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.isolate(self.id, now))
     }
 
-    /// Ends the isolation.
+    /// Ends the isolation. See [`isolate`](Self::isolate) for the requests that have hung.
     pub fn rejoin(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.rejoin(self.id, now))
     }

@@ -1,8 +1,7 @@
 //! Splits the bytes of a connection into frames, and keeps its replies in order.
 //!
-//! A connection has two FIFO queues. A request waits in `stalled_requests` while its member cannot
-//! reach a leader with a quorum. Once the request is executed, its reply waits in `responses` until
-//! the member has applied the transaction.
+//! Each response waits in `responses` until the earlier responses are sent, and until the member
+//! has applied its transaction. A request that is on its way to the leader keeps its place there.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -24,12 +23,14 @@ const BACKPRESSURE_BYTES: usize = 4 << 20;
 /// The connection is closed if its queues exceed this size by more than one frame.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 /// The bytes added to the size of each queued request, so that empty requests count too.
-const REQUEST_OVERHEAD_BYTES: usize = 64;
+pub(super) const REQUEST_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct ClientConnection {
     pub(super) member: usize,
     pub(super) peer: SocketAddr,
     pub(super) identities: Identities,
+    /// Whether the first frame has arrived.
+    has_handshake: bool,
     pub(super) session: Option<i64>,
     /// The session timeout that was granted on this connection.
     pub(super) session_timeout_ms: i64,
@@ -40,8 +41,9 @@ pub(super) struct ClientConnection {
     pub(super) stats: ConnectionStats,
     /// The received bytes of a frame that is not complete yet.
     partial_frame: Vec<u8>,
-    /// The requests that wait for a leader, each with its injected error code, if any.
-    stalled_requests: VecDeque<(Vec<u8>, Option<Code>)>,
+    /// The requests that wait for the answer to the handshake, each with its injected error code,
+    /// if any.
+    early_requests: VecDeque<(Vec<u8>, Option<Code>)>,
     /// The queued responses, each with the zxid that the member must apply first.
     responses: VecDeque<(i64, Response)>,
     waiting_bytes: usize,
@@ -64,28 +66,29 @@ pub(super) enum Response {
     /// A request to answer from the member's database.
     PendingRead(Vec<u8>),
     Close,
-}
-
-#[derive(PartialEq, Eq)]
-pub(super) enum DispatchOutcome {
-    Done,
-    /// The request was not executed. It is retried when the state of a member changes.
-    NeedsLeader,
+    /// The place of a response that the leader has not decided yet, with the size of its request.
+    Pending(usize),
+    Nothing,
 }
 
 impl Response {
-    fn queued_size(&self) -> usize {
+    pub(super) fn queued_size(&self) -> usize {
         match self {
             Self::Reply(reply) => REQUEST_OVERHEAD_BYTES + reply.len(),
             Self::Frame(bytes) | Self::PendingRead(bytes) => REQUEST_OVERHEAD_BYTES + bytes.len(),
-            Self::Close => REQUEST_OVERHEAD_BYTES,
+            Self::Close | Self::Nothing => REQUEST_OVERHEAD_BYTES,
+            Self::Pending(size) => *size,
         }
+    }
+
+    fn is_pending(&self) -> bool {
+        matches!(self, Self::Pending(_))
     }
 }
 
 impl ClientConnection {
     pub(super) fn waiting_request_count(&self) -> usize {
-        self.stalled_requests.len() + self.responses.len()
+        self.early_requests.len() + self.responses.len()
     }
 
     pub(super) fn has_queued_responses(&self) -> bool {
@@ -125,13 +128,14 @@ impl Ensemble {
             member,
             peer,
             identities: Identities::new(peer.ip()),
+            has_handshake: false,
             session: None,
             session_timeout_ms: 0,
             last_frame_at: self.now,
             is_closing: false,
             stats: ConnectionStats { established_ms: self.unix_ms(), ..ConnectionStats::default() },
             partial_frame: Vec::new(),
-            stalled_requests: VecDeque::new(),
+            early_requests: VecDeque::new(),
             responses: VecDeque::new(),
             waiting_bytes: 0,
         };
@@ -161,7 +165,8 @@ impl Ensemble {
         self.connections.get(&id).is_none_or(has_capacity)
     }
 
-    /// Removes a connection that the client or the driver has closed. The session stays open.
+    /// The client or the driver has closed the connection. The session stays open, and the
+    /// requests that are on their way to the leader still take effect.
     pub(crate) fn disconnected(&mut self, id: ConnectionId, now: Instant) {
         self.remove_connection(id);
         self.tick(now);
@@ -200,8 +205,7 @@ impl Ensemble {
     ) -> &'a [u8] {
         while let Some(connection) = self.connections.get(&id).filter(|it| !it.is_closing) {
             let Some((prefix, rest)) = bytes.split_first_chunk() else { return bytes };
-            let is_first = connection.session.is_none() && connection.stalled_requests.is_empty();
-            if is_first && self.try_answer_four_letter_word(id, prefix) {
+            if !connection.has_handshake && self.try_answer_four_letter_word(id, prefix) {
                 break;
             }
             let len = i32::from_be_bytes(*prefix);
@@ -224,41 +228,33 @@ impl Ensemble {
         if let Some(member) = self.members.get_mut(&connection.member) {
             member.packets_received += 1;
         }
-        let is_next = connection.stalled_requests.is_empty();
-        self.renew_session(id);
-        let is_done = is_next && self.dispatch(id, body, refusal) == DispatchOutcome::Done;
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        if !is_done {
+        let number = connection.member;
+        if !mem::replace(&mut connection.has_handshake, true) {
+            self.handshake(id, number, body);
+        } else if connection.session.is_none() {
             connection.waiting_bytes += REQUEST_OVERHEAD_BYTES + body.len();
-            connection.stalled_requests.push_back((body.to_vec(), refusal));
+            connection.early_requests.push_back((body.to_vec(), refusal));
+        } else {
+            self.renew_session(id);
+            self.dispatch(id, body, refusal);
         }
+        let Some(connection) = self.connections.get(&id) else { return };
         if connection.waiting_bytes > MAX_WAITING_BYTES + self.settings.max_frame_bytes {
             self.reject(id, "too many requests wait".to_owned());
         }
     }
 
-    /// Retries the stalled requests of all connections.
+    /// Dispatches the early requests of the connections that have got their sessions.
     pub(super) fn retry_all_stalled_requests(&mut self) {
-        let stalled = self.connections.iter().filter(|(_, it)| !it.stalled_requests.is_empty());
-        for id in stalled.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.retry_stalled_requests(id);
-        }
-    }
-
-    /// Retries the stalled requests of a connection, until a request stalls again.
-    fn retry_stalled_requests(&mut self, id: ConnectionId) {
-        while let Some(connection) = self.connections.get_mut(&id) {
-            if connection.is_closing {
-                return;
+        let is_ready =
+            |it: &ClientConnection| it.session.is_some() && !it.early_requests.is_empty();
+        let ready = self.connections.iter().filter(|(_, it)| is_ready(it));
+        for id in ready.map(|(id, _)| *id).collect::<Vec<_>>() {
+            while let Some(connection) = self.connections.get_mut(&id).filter(|it| !it.is_closing) {
+                let Some((body, refusal)) = connection.early_requests.pop_front() else { break };
+                connection.waiting_bytes -= REQUEST_OVERHEAD_BYTES + body.len();
+                self.dispatch(id, &body, refusal);
             }
-            let Some((body, refusal)) = connection.stalled_requests.pop_front() else { return };
-            let progress = self.dispatch(id, &body, refusal);
-            let Some(connection) = self.connections.get_mut(&id) else { return };
-            if progress == DispatchOutcome::NeedsLeader {
-                connection.stalled_requests.push_front((body, refusal));
-                return;
-            }
-            connection.waiting_bytes -= REQUEST_OVERHEAD_BYTES + body.len();
         }
     }
 
@@ -268,7 +264,7 @@ impl Ensemble {
         let number = connection.member;
         let Some(member) = self.members.get_mut(&number) else { return };
         connection.is_closing |= matches!(response, Response::Close);
-        if connection.responses.is_empty() && after <= member.zxid {
+        if connection.responses.is_empty() && after <= member.zxid && !response.is_pending() {
             let zxid = member.zxid;
             return self.respond(id, response, zxid);
         }
@@ -278,12 +274,32 @@ impl Ensemble {
         self.apply_backlog_as_allowed(number);
     }
 
+    /// Puts the leader's response in the first pending place. The response is sent once the member
+    /// has applied all that is committed now.
+    pub(super) fn complete(&mut self, id: ConnectionId, response: Response) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(place) = connection.responses.iter_mut().find(|(_, it)| it.is_pending()) else {
+            return;
+        };
+        let number = connection.member;
+        connection.is_closing |= matches!(response, Response::Close);
+        connection.waiting_bytes += response.queued_size();
+        connection.waiting_bytes -= place.1.queued_size();
+        *place = (self.database.zxid, response);
+        self.send_ready_responses(id);
+        self.apply_backlog_as_allowed(number);
+    }
+
     /// Sends the queued responses whose transactions the member has applied.
     pub(super) fn send_ready_responses(&mut self, id: ConnectionId) {
         while let Some(connection) = self.connections.get_mut(&id) {
             let Some(member) = self.members.get_mut(&connection.member) else { return };
             let zxid = member.zxid;
-            if connection.responses.front().is_some_and(|(after, _)| *after > zxid) {
+            if connection
+                .responses
+                .front()
+                .is_some_and(|(after, it)| *after > zxid || it.is_pending())
+            {
                 return;
             }
             let Some((_, response)) = connection.responses.pop_front() else {
@@ -301,6 +317,7 @@ impl Ensemble {
             Response::Frame(frame) => self.send(id, frame),
             Response::PendingRead(body) => self.answer_queued_read(id, &body),
             Response::Close => self.close(id),
+            Response::Pending(_) | Response::Nothing => {}
         }
     }
 

@@ -1,57 +1,52 @@
 //! Routes a request: the member answers reads, and the leader commits writes.
 
-use super::connection::{DispatchOutcome, Response};
+use super::connection::Response;
+use super::leader::LeaderAction;
 use super::quorum::MemberStatus;
 use super::{Effect, Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::proto::header::XID_PING;
 use crate::proto::jute::{DecodeError, Reader, Writer};
 use crate::proto::opcode::OpCode;
+use crate::server::auth::Identities;
 use crate::server::read::ReadContext;
 use crate::server::reply::ReplyFrame;
-use crate::server::request::{ClientRequest, ReadRequest, WriteRequest};
+use crate::server::request::{ClientRequest, ReadRequest};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
 use crate::server::write::{self, TransactionDraft};
 
 impl Ensemble {
-    pub(super) fn dispatch(
-        &mut self,
-        id: ConnectionId,
-        body: &[u8],
-        refusal: Option<Code>,
-    ) -> DispatchOutcome {
-        let Some(connection) = self.connections.get(&id) else { return DispatchOutcome::Done };
+    /// Handles a request of a connection that has a session.
+    pub(super) fn dispatch(&mut self, id: ConnectionId, body: &[u8], refusal: Option<Code>) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let Some(session) = connection.session else { return };
         let number = connection.member;
         let must_wait = connection.has_queued_responses();
-        let Some(session) = connection.session else {
-            return self.handle_handshake(id, number, body);
-        };
         let (xid, opcode, request) = match self.decode_request(body) {
             Ok(decoded) => decoded,
-            Err(error) => {
-                self.reject(id, format!("bad request: {error}"));
-                return DispatchOutcome::Done;
-            }
+            Err(error) => return self.reject(id, format!("bad request: {error}")),
         };
         self.record_request(id, xid, opcode);
-        let origin = RequestOrigin { session, xid, opcode };
+        let origin = self.origin(session, xid, opcode);
         let read_only = self.is_read_only(number);
-        let can_commit = || self.reaches_leader(number) && self.has_quorum();
+        let is_leader = self.leader == Some(number);
         let empty = |code| Response::Reply(ReplyFrame::empty(xid, code));
         if let Some(code) = refusal {
-            self.enqueue(id, 0, empty(code));
-            return DispatchOutcome::Done;
+            return self.enqueue(id, 0, empty(code));
         }
         match request {
             ClientRequest::Unimplemented => self.refuse_unimplemented(id, origin),
             ClientRequest::Auth { scheme, credentials } => {
                 self.authenticate(id, xid, &scheme, credentials)
             }
+            // Apache's leader drops the request. The commit of the session's end closes the
+            // connection.
+            _ if is_leader && self.is_ending(session) => {
+                self.forward(id, origin, LeaderAction::Barrier(id, Response::Nothing));
+            }
             // A follower does not know that a session has moved, but the leader does.
-            ClientRequest::Read(_)
-                if self.leader == Some(number) && self.has_session_moved(session, number) =>
-            {
+            ClientRequest::Read(_) if is_leader && self.has_session_moved(session, number) => {
                 self.enqueue(id, 0, Response::Close);
             }
             ClientRequest::Read(_) if must_wait => {
@@ -66,21 +61,21 @@ impl Ensemble {
                 self.enqueue(id, 0, empty(Code::Ok));
                 self.enqueue(id, 0, Response::Close);
             }
-            ClientRequest::Sync(path) => return self.handle_sync(id, number, xid, &path),
-            ClientRequest::Write(_) | ClientRequest::CloseSession if !can_commit() => {
-                return DispatchOutcome::NeedsLeader;
+            ClientRequest::Sync(path) => self.handle_sync(id, number, origin, &path),
+            ClientRequest::Write(_) => {
+                let Some(connection) = self.connections.get(&id) else { return };
+                let write = LeaderAction::Write(id, body.to_vec(), connection.identities.clone());
+                self.forward(id, origin, write);
             }
-            ClientRequest::Write(write) => self.handle_write(id, origin, &write),
             ClientRequest::CloseSession => {
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.is_closing = true;
                 }
-                self.end_session(session, xid);
-                self.enqueue(id, self.database.zxid, empty(Code::Ok));
+                self.forward(id, origin, LeaderAction::EndSession);
+                self.forward(id, origin, LeaderAction::Barrier(id, empty(Code::Ok)));
                 self.enqueue(id, 0, Response::Close);
             }
         }
-        DispatchOutcome::Done
     }
 
     fn decode_request<'a>(
@@ -102,7 +97,7 @@ impl Ensemble {
         }
     }
 
-    fn has_session_moved(&self, session: i64, number: usize) -> bool {
+    pub(super) fn has_session_moved(&self, session: i64, number: usize) -> bool {
         self.session_owners.get(&session).is_some_and(|owner| *owner != number)
     }
 
@@ -169,41 +164,33 @@ impl Ensemble {
         }
     }
 
-    /// Handles a sync. It needs no quorum, so an isolated former leader still answers it.
-    fn handle_sync(
-        &mut self,
-        id: ConnectionId,
-        number: usize,
-        xid: i32,
-        path: &str,
-    ) -> DispatchOutcome {
-        let after = match self.status(number) {
-            MemberStatus::Outdated { was_leader: true } => 0,
-            _ if self.reaches_leader(number) => self.database.zxid,
-            _ => return DispatchOutcome::NeedsLeader,
-        };
-        let reply = ReplyFrame::new(xid, |out| {
+    /// A leader answers a sync without a quorum, and so does a deposed leader. A follower's sync
+    /// waits for the leader, and for the leader's proposals.
+    fn handle_sync(&mut self, id: ConnectionId, number: usize, origin: RequestOrigin, path: &str) {
+        let reply = Response::Reply(ReplyFrame::new(origin.xid, |out| {
             Writer::new(out).string(path);
             Ok(())
-        });
-        self.enqueue(id, after, Response::Reply(reply));
-        DispatchOutcome::Done
+        }));
+        if self.leader == Some(number) {
+            self.enqueue(id, self.database.zxid, reply);
+        } else if self.status(number) == (MemberStatus::Outdated { was_leader: true }) {
+            self.enqueue(id, 0, reply);
+        } else {
+            self.forward(id, origin, LeaderAction::Barrier(id, reply));
+        }
     }
 
-    fn handle_write(
+    /// Commits a write or its refusal, even if the connection has closed. There must be a quorum.
+    pub(super) fn write(
         &mut self,
         id: ConnectionId,
         origin: RequestOrigin,
-        request: &WriteRequest<'_>,
+        body: &[u8],
+        identities: &Identities,
     ) {
-        let Some(connection) = self.connections.get(&id) else { return };
-        let RequestOrigin { session, xid, opcode } = origin;
-        if self.has_session_moved(session, connection.member) {
-            self.commit(origin, Err(Code::SessionMoved));
-            return self.enqueue(id, self.database.zxid, Response::Close);
-        }
-        let draft =
-            TransactionDraft::new(&self.settings, &self.database, session, &connection.identities);
+        let Ok((_, _, ClientRequest::Write(request))) = &self.decode_request(body) else { return };
+        let RequestOrigin { session, xid, opcode, .. } = origin;
+        let draft = TransactionDraft::new(&self.settings, &self.database, session, identities);
         let is_alive = self.database.sessions.contains_key(&session);
         let outcome =
             if is_alive { draft.prepare(request) } else { Err(Code::SessionExpired.into()) };
@@ -233,7 +220,7 @@ impl Ensemble {
                 })
             }
         };
-        self.enqueue(id, self.database.zxid, Response::Reply(reply));
+        self.complete(id, Response::Reply(reply));
     }
 }
 

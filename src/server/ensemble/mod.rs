@@ -4,6 +4,7 @@ mod connection;
 mod dispatch;
 mod four_letter;
 pub(super) mod inspect;
+mod leader;
 pub(super) mod quorum;
 mod sessions;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use self::connection::ClientConnection;
+use self::leader::RequestQueue;
 use self::quorum::EnsembleMember;
 use super::database::Database;
 use super::settings::{Release, Result, ServerError, Settings, duration_from_millis, millis};
@@ -67,7 +69,11 @@ pub(crate) struct Ensemble {
     history: Vec<Transaction>,
     members: BTreeMap<usize, EnsembleMember>,
     leader: Option<usize>,
-    /// The leader's record of the member that each session last connected to.
+    /// The member that leads, or that has led last. Only its log has the `proposals`.
+    last_leader: usize,
+    /// The requests that the leader has ordered, and that wait for a quorum.
+    proposals: RequestQueue,
+    /// The member at which each session has connected last, as the leader knows it.
     session_owners: BTreeMap<i64, usize>,
     last_session_counter: i64,
     connections: BTreeMap<ConnectionId, ClientConnection>,
@@ -87,11 +93,20 @@ enum Timer {
 }
 
 /// The request that caused a transaction.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct RequestOrigin {
     session: i64,
     xid: i32,
     opcode: i32,
+    /// When the leader got the request, in milliseconds since 1970.
+    time_ms: i64,
+}
+
+impl RequestOrigin {
+    fn transaction(self, zxid: i64, code: Code, changes: Vec<Change>) -> Arc<Transaction> {
+        let Self { session, xid, opcode, time_ms } = self;
+        Arc::new(Transaction { zxid, time_ms, session, xid, opcode, code, changes })
+    }
 }
 
 impl fmt::Debug for Ensemble {
@@ -116,6 +131,8 @@ impl Ensemble {
                 .map(|number| (number, EnsembleMember::default()))
                 .collect(),
             leader: None,
+            last_leader: 0,
+            proposals: RequestQueue::default(),
             session_owners: BTreeMap::new(),
             last_session_counter: 0,
             connections: BTreeMap::new(),
@@ -147,12 +164,10 @@ impl Ensemble {
         while let Some(timer) = self.timers.pop_due(self.now) {
             match timer {
                 Timer::SyncLimit(number) => self.on_sync_limit(number),
-                Timer::Session(id) if self.has_quorum() => self.end_session(id, 0),
-                Timer::Session(_) => self.timers.set(timer, self.now + self.settings.tick_ms()),
+                Timer::Session(id) => self.propose_expiry(id),
                 Timer::LocalSession(number, id) => self.disconnect_session(number, id),
                 Timer::Handshake(id) => self.reject(id, "no handshake in time".to_owned()),
-                // Without a quorum the sweep fails. The next commit then schedules a new sweep.
-                Timer::Sweep => drop(self.sweep_now()),
+                Timer::Sweep => self.propose_sweep(),
             }
         }
     }
@@ -161,7 +176,8 @@ impl Ensemble {
     /// server, a container that this sweep empties stays until the next sweep.
     pub(crate) fn sweep(&mut self, now: Instant) -> Result<usize> {
         self.tick(now);
-        self.sweep_now()
+        self.require_quorum()?;
+        Ok(self.commit_sweep(self.unix_ms()))
     }
 
     /// Sets the number of the next sequential child of a node.
@@ -172,7 +188,7 @@ impl Ensemble {
             return Err(ServerError::NoNode(path.to_owned()));
         }
         self.commit(
-            RequestOrigin::default(),
+            self.origin(0, 0, 0),
             Ok(vec![Change::SetSequence { path: path.into(), next }]),
         );
         Ok(())
@@ -202,17 +218,21 @@ impl Ensemble {
         self.start_unix_ms.saturating_add(self.now)
     }
 
-    fn sweep_now(&mut self) -> Result<usize> {
+    fn origin(&self, session: i64, xid: i32, opcode: i32) -> RequestOrigin {
+        RequestOrigin { session, xid, opcode, time_ms: self.unix_ms() }
+    }
+
+    /// Deletes the nodes that were due at `time_ms`, and returns how many. There must be a quorum.
+    fn commit_sweep(&mut self, time_ms: i64) -> usize {
         const DELETE_CONTAINER: i32 = 20;
-        self.require_quorum()?;
-        let due = self.database.due_for_sweep(self.unix_ms());
+        let due = self.database.due_for_sweep(time_ms);
         let count = due.len();
         for path in due {
-            let origin = RequestOrigin { opcode: DELETE_CONTAINER, ..RequestOrigin::default() };
+            let origin = RequestOrigin { session: 0, xid: 0, opcode: DELETE_CONTAINER, time_ms };
             self.commit(origin, Ok(vec![Change::Delete { path }]));
         }
         self.schedule_sweep();
-        Ok(count)
+        count
     }
 
     fn schedule_sweep(&mut self) {
@@ -234,24 +254,12 @@ impl Ensemble {
             Ok(changes) => (Code::Ok, changes),
             Err(code) => (code, Vec::new()),
         };
-        let transaction =
-            Arc::new(self.new_transaction(self.database.zxid + 1, origin, code, changes));
+        let transaction = origin.transaction(self.database.zxid + 1, code, changes);
         if self.settings.keep_history {
             self.history.push(Transaction::clone(&transaction));
         }
         let stats = self.apply_and_distribute(&transaction);
         (transaction, stats)
-    }
-
-    fn new_transaction(
-        &self,
-        zxid: i64,
-        from: RequestOrigin,
-        code: Code,
-        changes: Vec<Change>,
-    ) -> Transaction {
-        let RequestOrigin { session, xid, opcode } = from;
-        Transaction { zxid, time_ms: self.unix_ms(), session, xid, opcode, code, changes }
     }
 
     /// Applies a transaction to the committed database, and hands it to the members.

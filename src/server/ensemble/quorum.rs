@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{Ensemble, RequestOrigin, Timer};
+use super::leader::RequestQueue;
+use super::{Ensemble, Timer};
 use crate::proto::code::Code;
 use crate::server::database::Database;
 use crate::server::settings::{Result, ServerError};
@@ -52,10 +53,12 @@ pub(super) struct EnsembleMember {
     pub(super) own_database: Option<Database>,
     /// The committed transactions that are not yet applied to `own_database`.
     backlog: VecDeque<Arc<Transaction>>,
+    /// The requests that it has sent to a leader which it cannot reach.
+    pub(super) forwarded: RequestQueue,
     pub(super) watches: WatchTable,
     pub(super) connections: BTreeSet<ConnectionId>,
     pub(super) sessions: BTreeMap<i64, ConnectionId>,
-    /// The connections whose next reply waits until the member applies more of its `backlog`.
+    /// The connections whose next reply waits for the leader or the backlog.
     pub(super) waiting_connections: BTreeSet<ConnectionId>,
     pub(super) packets_received: u64,
     pub(super) packets_sent: u64,
@@ -214,8 +217,7 @@ impl Ensemble {
             self.end_epoch();
         }
         if self.leader.is_none() && self.is_majority(|_, member| member.is_reachable()) {
-            let reachable = self.members.iter().filter(|(_, member)| member.is_reachable());
-            if let Some((_, winner)) = reachable.map(|(n, member)| (member.zxid, *n)).max() {
+            if let Some(winner) = self.election_winner() {
                 self.begin_epoch(winner);
             }
         }
@@ -224,8 +226,17 @@ impl Ensemble {
             self.update_sync_timer(number);
             self.apply_backlog_as_allowed(number);
         }
+        self.deliver_requests();
         self.schedule_sweep();
         self.retry_all_stalled_requests();
+    }
+
+    /// Returns the reachable member with the longest log. Proposals count as part of a log.
+    fn election_winner(&self) -> Option<usize> {
+        let has_proposals = |number| number == self.last_leader && !self.proposals.is_empty();
+        let reachable = self.members.iter().filter(|(_, member)| member.is_reachable());
+        let winner = reachable.max_by_key(|(n, member)| (has_proposals(**n), member.zxid, **n));
+        winner.map(|(number, _)| *number)
     }
 
     /// Makes each member that can reach the leader a follower, and brings it up to date.
@@ -276,6 +287,7 @@ impl Ensemble {
         member.status = status;
         member.lag = None;
         member.backlog = VecDeque::new();
+        member.forwarded = RequestQueue::default();
         if !self.settings.read_only {
             member.own_database = None;
         }
@@ -304,16 +316,21 @@ impl Ensemble {
     }
 
     fn begin_epoch(&mut self, leader: usize) {
+        if leader != self.last_leader {
+            self.proposals = RequestQueue::default();
+        }
         self.leader = Some(leader);
+        self.last_leader = leader;
         self.admit_members();
+        // The proposals belong to the old epoch.
+        self.commit_proposals();
         if self.members.len() > 1 {
             let zxid = ((self.database.zxid >> 32) + 1) << 32;
-            self.apply_and_distribute(&Arc::new(self.new_transaction(
+            self.apply_and_distribute(&self.origin(0, 0, 0).transaction(
                 zxid,
-                RequestOrigin::default(),
                 Code::Ok,
                 Vec::new(),
-            )));
+            ));
         }
         self.restart_session_timers();
     }
@@ -331,6 +348,7 @@ impl Ensemble {
             member.own_database = None;
             member.zxid = database.zxid;
         }
+        self.proposals = RequestQueue::default();
         self.database = database;
         self.reconcile_members();
     }

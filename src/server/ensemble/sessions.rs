@@ -1,15 +1,15 @@
 //! Handshakes, and the creation, renewal and expiry of sessions.
 //!
 //! Only the leader expires sessions. A client's requests renew its session only while its member is
-//! connected to the leader.
+//! connected to the leader, so a leader that is cut off expires the sessions of the other members.
 
 use std::time::Instant;
 
-use super::connection::{DispatchOutcome, Response};
+use super::connection::Response;
+use super::leader::LeaderAction;
 use super::{Ensemble, RequestOrigin, Timer};
 use crate::proto::connect::{ConnectRequest, ConnectResponse};
 use crate::proto::frame::{begin_frame, end_frame};
-use crate::proto::opcode::OpCode;
 use crate::secret::Secret;
 use crate::server::database::shuffled;
 use crate::server::request;
@@ -19,6 +19,15 @@ use crate::server::watches::ConnectionId;
 
 const CREATE_SESSION_OPCODE: i32 = -10;
 const PASSWORD_LEN: usize = 16;
+
+/// A handshake that its member has admitted.
+pub(super) struct Handshake {
+    connection: ConnectionId,
+    /// The session timeout to grant.
+    timeout: i64,
+    pub(super) password: Secret,
+    has_read_only_flag: bool,
+}
 
 impl Ensemble {
     /// Expires a session now. The client sees the same as with Apache's server: the connection
@@ -36,62 +45,120 @@ impl Ensemble {
             return Err(ServerError::NoSession(session));
         }
         self.require_quorum()?;
-        self.end_session(session, 0);
+        self.propose_expiry(session);
         Ok(())
     }
 
-    pub(super) fn handle_handshake(
-        &mut self,
-        id: ConnectionId,
-        number: usize,
-        body: &[u8],
-    ) -> DispatchOutcome {
+    pub(super) fn handshake(&mut self, id: ConnectionId, number: usize, body: &[u8]) {
         let (request, has_read_only_flag) = match self.check_handshake(number, body) {
             Ok(admitted) => admitted,
-            Err(why) => {
-                self.reject(id, why);
-                return DispatchOutcome::Done;
-            }
+            Err(why) => return self.reject(id, why),
         };
-        let is_new = request.session_id == 0;
-        let read_only = self.is_read_only(number);
-        if !(read_only || self.reaches_leader(number) && (!is_new || self.has_quorum())) {
-            return DispatchOutcome::NeedsLeader;
-        }
+        let session = request.session_id;
         let (min, max) = self.settings.session_timeout_range_ms();
-        let timeout = i64::from(request.timeout_ms).clamp(min, max);
-        let granted = if is_new {
-            Some(self.open_session(number, timeout))
-        } else {
-            // Apache's server closes the old connection before it checks the password.
-            let member = self.members.get(&number);
-            if let Some(old) = member.and_then(|member| member.sessions.get(&request.session_id)) {
-                self.close(*old);
-            }
-            self.find_session(number, &request)
+        let handshake = Handshake {
+            connection: id,
+            timeout: i64::from(request.timeout_ms).clamp(min, max),
+            password: request.password.to_vec().into(),
+            has_read_only_flag,
         };
+        // Apache's server closes the old connection before it checks the password.
+        self.close_connection_of(number, session);
+        let origin = self.origin(session, 0, CREATE_SESSION_OPCODE);
+        if self.is_read_only(number) {
+            self.read_only_handshake(number, session, &handshake);
+        } else if session == 0 {
+            self.forward(id, origin, LeaderAction::OpenSession(handshake));
+        } else {
+            self.forward(id, origin, LeaderAction::ResumeSession(handshake));
+        }
+    }
+
+    /// Commits a new session, even if its connection has closed. There must be a quorum.
+    pub(super) fn open_session(
+        &mut self,
+        number: usize,
+        origin: RequestOrigin,
+        handshake: &Handshake,
+    ) {
+        let id = self.new_session_id(number);
+        let password = self.password_of(id);
+        let timeout = duration_from_millis(handshake.timeout);
+        let change = Change::OpenSession { id, timeout, password: password.clone() };
+        self.commit(RequestOrigin { session: id, ..origin }, Ok(vec![change]));
+        self.session_owners.insert(id, number);
+        self.timers.set(Timer::Session(id), self.expiry_time(self.now, handshake.timeout));
+        self.answer_handshake(handshake, Some((id, &password)), self.database.zxid);
+    }
+
+    /// Moves a session to a member and renews it, even if the connection has closed.
+    pub(super) fn resume_session(
+        &mut self,
+        number: usize,
+        origin: RequestOrigin,
+        handshake: &Handshake,
+    ) {
+        let id = origin.session;
+        let record = self.database.sessions.get(&id);
+        if self.is_ending(id) || record.is_none_or(|it| it.password != handshake.password) {
+            return self.answer_handshake(handshake, None, 0);
+        }
+        self.session_owners.insert(id, number);
+        self.timers.set(Timer::Session(id), self.expiry_time(self.now, handshake.timeout));
+        // An earlier handshake of this session may have waited for the leader too.
+        self.close_connection_of(number, id);
+        self.answer_handshake(handshake, Some((id, &handshake.password)), 0);
+        // Apache's server keeps the order of a session's requests across its connections.
+        if self.has_uncommitted_write(number, id) {
+            let barrier = LeaderAction::Barrier(handshake.connection, Response::Nothing);
+            self.forward(handshake.connection, origin, barrier);
+        }
+    }
+
+    /// Opens or resumes a session that only this member knows.
+    fn read_only_handshake(&mut self, number: usize, session: i64, handshake: &Handshake) {
+        let is_new = session == 0;
+        let id = if is_new { self.new_session_id(number) } else { session };
+        let password = self.password_of(id);
+        let timer = Timer::LocalSession(number, id);
+        if is_new || self.timers.get(timer).is_some() && password == handshake.password {
+            self.timers.set(timer, self.expiry_time(self.now, handshake.timeout));
+            self.answer_handshake(handshake, Some((id, &password)), 0);
+        } else {
+            self.answer_handshake(handshake, None, 0);
+        }
+    }
+
+    /// Grants a session, or reports it as expired, once the member has applied the zxid `after`.
+    fn answer_handshake(
+        &mut self,
+        handshake: &Handshake,
+        granted: Option<(i64, &Secret)>,
+        after: i64,
+    ) {
+        let id = handshake.connection;
+        let Some(number) = self.connections.get(&id).map(|it| it.member) else { return };
+        let read_only = self.is_read_only(number);
         let mut response = ConnectResponse {
             timeout_ms: 0,
             session_id: 0,
             password: vec![0; PASSWORD_LEN],
-            read_only: if has_read_only_flag { Some(read_only) } else { None },
+            read_only: if handshake.has_read_only_flag { Some(read_only) } else { None },
         };
-        if let Some((session, password)) = &granted {
-            response.timeout_ms = i32::try_from(timeout).unwrap_or(i32::MAX);
-            response.session_id = *session;
+        if let Some((session, password)) = granted {
+            response.timeout_ms = i32::try_from(handshake.timeout).unwrap_or(i32::MAX);
+            response.session_id = session;
             response.password = password.expose().to_vec();
-            self.attach_session(id, number, *session, timeout);
+            self.attach_session(id, number, session, handshake.timeout);
         }
         let mut frame = Vec::new();
         let start = begin_frame(&mut frame);
         response.encode(&mut frame);
         end_frame(&mut frame, start);
-        let after = if is_new && !read_only { self.database.zxid } else { 0 };
         self.enqueue(id, after, Response::Frame(frame));
         if granted.is_none() {
             self.enqueue(id, after, Response::Close);
         }
-        DispatchOutcome::Done
     }
 
     /// Decodes a handshake, or returns why the member closes the connection without a reply.
@@ -118,25 +185,17 @@ impl Ensemble {
         }
     }
 
-    fn open_session(&mut self, number: usize, timeout: i64) -> (i64, Secret) {
+    fn new_session_id(&mut self, number: usize) -> i64 {
         // As in Apache's ids, the member is in the first byte, and the time in the next five. So a
         // restarted server does not reuse the ids of its last run.
-        let id = loop {
+        loop {
             self.last_session_counter =
                 (self.last_session_counter + 1).max((self.unix_ms() << 16) & SESSION_COUNTER_MASK);
             let id = (number as i64) << 56 | self.last_session_counter & SESSION_COUNTER_MASK;
             if !self.database.sessions.contains_key(&id) {
-                break id;
+                return id;
             }
-        };
-        let password = self.password_of(id);
-        if !self.is_read_only(number) {
-            let timeout = duration_from_millis(timeout);
-            let password = password.clone();
-            let origin = RequestOrigin { session: id, xid: 0, opcode: CREATE_SESSION_OPCODE };
-            self.commit(origin, Ok(vec![Change::OpenSession { id, timeout, password }]));
         }
-        (id, password)
     }
 
     fn password_of(&self, session: i64) -> Secret {
@@ -145,14 +204,10 @@ impl Ensemble {
         hash.into_iter().take(PASSWORD_LEN).collect::<Vec<_>>().into()
     }
 
-    fn find_session(&self, number: usize, request: &ConnectRequest<'_>) -> Option<(i64, Secret)> {
-        let id = request.session_id;
-        let password = if self.is_read_only(number) {
-            self.timers.get(Timer::LocalSession(number, id)).map(|_| self.password_of(id))?
-        } else {
-            self.database.sessions.get(&id)?.password.clone()
-        };
-        if password.expose() == request.password { Some((id, password)) } else { None }
+    fn close_connection_of(&mut self, number: usize, session: i64) {
+        if let Some(id) = self.members.get(&number).and_then(|it| it.sessions.get(&session)) {
+            self.close(*id);
+        }
     }
 
     fn attach_session(&mut self, id: ConnectionId, number: usize, session: i64, timeout: i64) {
@@ -161,11 +216,7 @@ impl Ensemble {
         connection.session = Some(session);
         connection.session_timeout_ms = timeout;
         member.sessions.insert(session, id);
-        if !self.is_read_only(number) {
-            self.session_owners.insert(session, number);
-        }
         self.timers.cancel(Timer::Handshake(id));
-        self.timers.set(self.session_timer(number, session), self.expiry_time(self.now, timeout));
     }
 
     fn session_timer(&self, number: usize, id: i64) -> Timer {
@@ -216,17 +267,14 @@ impl Ensemble {
     }
 
     /// Ends a session and deletes its nodes, in one transaction. There must be a quorum.
-    pub(super) fn end_session(&mut self, id: i64, xid: i32) {
-        self.timers.cancel(Timer::Session(id));
+    pub(super) fn end_session(&mut self, origin: RequestOrigin) {
+        let id = origin.session;
         self.session_owners.remove(&id);
         let nodes = self.database.sessions.get(&id).into_iter().flat_map(|it| &it.ephemerals);
         let deletes = nodes.map(|path| Change::Delete { path: path.to_string() });
         let mut changes = shuffled(deletes, self.settings.seed, self.database.zxid);
         changes.push(Change::CloseSession { id });
-        self.commit(
-            RequestOrigin { session: id, xid, opcode: OpCode::CloseSession.raw() },
-            Ok(changes),
-        );
+        self.commit(origin, Ok(changes));
     }
 
     /// Closes the connection of an ended session. A connection that is already closing stays open

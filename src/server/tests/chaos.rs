@@ -81,6 +81,10 @@ fn run(seed: u64) -> Vec<Heard> {
         match (rng.u8(..12), open.iter_mut().nth(chosen)) {
             (0, _) => command(&mut w, rng),
             (1, _) => w.pass(rng.u64(..2000)),
+            (2, Some((&id, _))) if rng.bool() => {
+                w.zk.disconnected(id, w.now);
+                open.remove(&id);
+            }
             (_, None) => {
                 let id = w.dial(rng.usize(1..=members), &hello(None, 0, true));
                 open.insert(id, Seen::default());

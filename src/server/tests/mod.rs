@@ -5,6 +5,7 @@ mod chaos;
 mod limits;
 mod members;
 mod nodes;
+mod partitions;
 mod sessions;
 mod storage;
 

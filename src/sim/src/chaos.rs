@@ -39,8 +39,10 @@ pub enum Fault {
     Lag,
     /// [`Member::stop`], and a restart later. A majority may be stopped.
     StopMember,
-    /// [`Member::isolate`]. While an isolated leader still serves, no member is stopped or elected.
-    /// Either would give two leaders, which no client can notice.
+    /// [`Member::isolate`]. A write that hangs can be applied after its client has given up.
+    ///
+    /// While an isolated leader still serves, no member is stopped or elected. That would give two
+    /// leaders, which no client can notice.
     IsolateMember,
     /// [`Member::elect`].
     Election,
