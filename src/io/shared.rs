@@ -337,7 +337,10 @@ impl Shared {
     /// Whether this process is a fork of the process that created the client. A forked child has no
     /// IO thread.
     pub(crate) fn is_forked(&self) -> bool {
-        std::process::id() != self.creator_pid
+        // The processes of `zookeeper-sim` have different ids, but share their memory and threads.
+        let is_simulated =
+            cfg!(all(feature = "testing", target_os = "linux")) && self.creator_pid > MAX_LINUX_PID;
+        !is_simulated && std::process::id() != self.creator_pid
     }
 
     /// Like [`is_forked`](Self::is_forked), but cheap enough for every call. `now` is the start of
@@ -383,6 +386,9 @@ thread_local! {
     /// to be in that client's process.
     static LAST_FORK_CHECK: Cell<Option<(usize, Instant)>> = const { Cell::new(None) };
 }
+
+/// Linux's `PID_MAX_LIMIT`. Only a simulated process has a higher id.
+const MAX_LINUX_PID: u32 = 1 << 22;
 
 /// A fork takes longer than this.
 const MIN_FORK_DURATION: Duration = Duration::from_micros(10);

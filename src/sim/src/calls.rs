@@ -166,6 +166,31 @@ pub(crate) fn poll(files: &mut [libc::pollfd], timeout_ms: i32) -> usize {
     retry_while_blocked(Wait::AnyFile, deadline_ms(timeout_ms), count_ready).unwrap_or(0)
 }
 
+/// Ends the caller's process as a kill does, or fails the seed if the caller belongs to the
+/// scenario. `call` is how the report names the call.
+pub(crate) fn exit(call: &str) -> ! {
+    let process = kernel::with(|kernel| kernel.current_thread().process);
+    if !kernel::with(|kernel| kernel.processes[process].is_under_test) {
+        ending::fail("exit", &format!("{call} was called"), false);
+    }
+    kernel::with(|kernel| kernel.has_seen_exit = true);
+    // A kill, or the exit of another thread, may have come first.
+    threads::stop_if_dying();
+    threads::stop_process(process);
+    kernel::with(|kernel| {
+        let it = &mut kernel.processes[process];
+        it.is_killed = true;
+        it.has_exited = true;
+        let event = format!("{} calls {call}", it.name);
+        kernel.record_event(&event);
+        kernel.close_all(process);
+        kernel.remove_thread(kernel.running_thread);
+    });
+    loop {
+        threads::wait(Wait::Sleep, NEVER);
+    }
+}
+
 fn require_simulated(fd: Fd, call: &str) {
     if fd < FIRST_FD {
         let why = format!("{call} on descriptor {fd}, which is neither TCP nor an eventfd");

@@ -11,7 +11,7 @@ use crate::kernel::clock::{NEVER, seconds};
 use crate::kernel::scheduler::{StuckReason, ThreadId, Wait};
 use crate::kernel::{self, Kernel};
 use crate::outcome::SeedOutcome;
-use crate::{sys, thread_mode};
+use crate::{logger, sys, thread_mode};
 
 /// The check that fails if a thread blocks outside the simulation.
 pub(crate) const NOT_SIMULATED_CHECK: &str = "a call that is not simulated";
@@ -64,6 +64,7 @@ pub(crate) fn fail(check: &str, message: &str, with_threads: bool) -> ! {
     let (message, events, waiting) =
         kernel_state.unwrap_or_else(|| (message.into(), String::new(), vec![]));
     let mut details = if events.is_empty() { events } else { format!("last events:\n{events}") };
+    details += logger::note_on_events();
     if !waiting.is_empty() {
         details += "threads:\n";
         details.extend(waiting.into_iter().map(describe_thread));

@@ -26,8 +26,8 @@
 //! | item | for |
 //! |---|---|
 //! | [`check`] | running a scenario with many seeds, from a `#[test]` |
-//! | [`Sim`] | ensembles, processes, random choices, chaos and checks |
-//! | [`Process`] | faults by hand: pause, kill, partition, wrong clocks |
+//! | [`Sim`] | ensembles, processes, random choices, chaos, checks and a private folder |
+//! | [`Process`] | faults by hand: pause, kill, partition, wrong clocks; the size of its heap |
 //! | [`Runner`] | several scenarios, and the results as values |
 //!
 //! # How it works
@@ -53,16 +53,27 @@
 //! * Simulated processes share the program's statics and memory. Share state between them through
 //!   `std::sync::Mutex` or atomics, and do not wait while you hold that lock: a killed process
 //!   never releases it, and a paused process keeps it. A killed thread that waited on a shared
-//!   channel consumes the next wake-up.
+//!   channel consumes the next wake-up. A client or a thread pool in a `static` dies with the
+//!   process that has created it.
+//! * Each start of a process has its own id, which no real process has. The ids depend on the seed
+//!   alone, so two tests that run one seed have the same ids. Keep files in [`Sim::temp_dir`].
+//! * `exit` ends its process as a kill does, and fails the seed in a thread of the scenario. `std`
+//!   passes on only the first exit code of a seed, so the code has no effect. After that first
+//!   exit, C's `pause` counts as `exit` too. `abort` fails the seed.
+//! * The standard input is empty.
 //! * Any panic fails the seed, even if it is caught. A crash, such as a stack overflow, is reported
 //!   without its faults and events.
-//! * The simulation installs the logger. It keeps log records and printed lines as events.
+//! * Printed lines and log records become events. The logger is a static, so all processes share
+//!   it. A logger that the test installs before [`check`] gets the records, and only what it prints
+//!   becomes events. Otherwise the simulation installs its logger. Inside a seed, installing
+//!   another one returns an error, at which `env_logger::init` panics.
 //! * The network is TCP on the loopback addresses, and `localhost` is the only name. Nothing
 //!   reaches the real network. Files, pipes, Unix sockets and child processes are real. A call
 //!   that blocks on one of them for 3 s fails the seed, and the failure names the call. So does a
 //!   thread that computes for 10 s without a call.
-//! * All loopback addresses share one range of ports. Of a socket's options, only the timeouts have
-//!   an effect. After a reset, each call on the socket fails with `ConnectionReset`.
+//! * All loopback addresses share one range of ports, so two processes cannot listen on one port.
+//!   Of a socket's options, only the timeouts have an effect. After a reset, each call on the
+//!   socket fails with `ConnectionReset`.
 //! * `/dev/urandom`, C's `gettimeofday` and `time`, and system calls that bypass libc are not
 //!   simulated.
 //! * Threads switch only at calls, so it finds no bugs of memory ordering.
@@ -77,6 +88,8 @@
 //! | memory of a seed | 16 GiB |
 //! | unread bytes of a connection, in each direction | 256 KiB; then the sender waits |
 //! | events that are kept | the last 50,000 |
+//! | shrinking of a failure | 400 runs or 30 s of real time; then the report says that it stopped early |
+//! | process ids | 10,000 for each seed before they overlap with the next seed's; they repeat after 200,000 seeds |
 
 // | question | file |
 // |---|---|
@@ -85,6 +98,8 @@
 // | what does a call on a socket do? | `calls.rs`, `kernel/files.rs`, `kernel/tcp.rs` |
 // | which thread runs next, and when does time jump? | `kernel/scheduler.rs` |
 // | what time is it for a process? | `kernel/clock.rs` |
+// | where do log records go? | `logger.rs` |
+// | where is a seed's private folder? | `temp_dir.rs` |
 // | which faults does a seed draw? | `chaos.rs` |
 // | how does a seed get its own process? | `runner/worker.rs`, `runner/serve.rs` |
 // | what if a thread blocks outside the simulation? | `runner/watchdog.rs` |
@@ -96,6 +111,7 @@ mod calls;
 mod chaos;
 mod ending;
 mod kernel;
+mod logger;
 mod mutex;
 mod outcome;
 mod process;
@@ -103,6 +119,7 @@ mod runner;
 mod sim;
 #[allow(unsafe_code, reason = "it defines and calls functions of libc")]
 mod sys;
+mod temp_dir;
 mod thread_mode;
 mod threads;
 

@@ -29,7 +29,8 @@ pub struct Process(ProcessId);
 impl Process {
     pub(crate) fn add(name: &str, is_under_test: bool) -> Self {
         kernel::with(|kernel| {
-            kernel.processes.push(kernel::ProcessState::new(name, is_under_test));
+            let pid = kernel.next_pid();
+            kernel.processes.push(kernel::ProcessState::new(name, is_under_test, pid));
             Self(kernel.processes.len() - 1)
         })
     }
@@ -52,8 +53,11 @@ impl Process {
     fn spawn_main(self) {
         let Some(main) = locked(&MAIN_FUNCTIONS).get(&self.0).cloned() else { return };
         kernel::with(|kernel| {
+            let pid = kernel.next_pid();
             let it = &mut kernel.processes[self.0];
+            it.pid = pid;
             it.is_killed = false;
+            it.has_exited = false;
             it.has_ended = false;
             it.start_count += 1;
             it.heap = HeapAccount::open();
@@ -87,12 +91,20 @@ impl Process {
         self.with_state(|it| it.start_count)
     }
 
-    /// Whether the process was killed, and not started again.
+    /// Whether the process was killed or [has exited](Self::has_exited), and was not started again.
     pub fn is_killed(self) -> bool {
         self.with_state(|it| it.is_killed)
     }
 
-    /// Whether the process's `main` has returned since the last start.
+    /// Whether one of its threads has called [`std::process::exit`] since its last start.
+    ///
+    /// That call ends the process as [`kill`](Self::kill) does, whatever the exit code. So
+    /// [`Sim::heal`](crate::Sim::heal) starts it again.
+    pub fn has_exited(self) -> bool {
+        self.with_state(|it| it.has_exited)
+    }
+
+    /// Whether its function has returned since its last start.
     pub fn has_ended(self) -> bool {
         self.with_state(|it| it.has_ended)
     }
@@ -116,8 +128,8 @@ impl Process {
         self.with_state(|it| it.heap.bytes())
     }
 
-    /// Runs `act` [atomically](crate::Sim::atomically) with this process's clock, even if the
-    /// process is paused. Use it to ask a guard of this process whether it is held.
+    /// Runs `act` [atomically](crate::Sim::atomically) with this process's clock and id, even if
+    /// the process is paused. Use it to ask a guard of this process whether it is held.
     pub fn inspect<T>(self, act: impl FnOnce() -> T) -> T {
         threads::atomically(Some(self.0), act)
     }
@@ -143,14 +155,12 @@ impl Process {
     /// running until it next waits or uses a socket, even if the process is paused.
     ///
     /// # Panics
-    /// If a thread of this process calls it.
+    /// If a thread of this process calls it. That thread can call [`std::process::exit`] instead.
     #[track_caller]
     pub fn kill(self) {
         let is_own = kernel::with(|kernel| kernel.current_thread().process == self.0);
         assert!(!is_own, "a process cannot kill itself");
-        while kernel::with(|kernel| kernel.stop_threads(self.0)) {
-            threads::yield_now();
-        }
+        threads::stop_process(self.0);
         self.inject_fault(format_args!("is killed"), |kernel| {
             kernel.processes[self.0].is_killed = true;
             kernel.close_all(self.0);

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::kernel::clock::{NEVER, TRUE_RATE, nanos};
 use crate::kernel::scheduler::Wait;
 use crate::mutex::locked;
 use crate::process::Process;
-use crate::{ending, threads};
+use crate::{ending, temp_dir, threads};
 
 /// The result of a condition: a `bool`, or a `Result` whose error says what is wrong.
 pub trait Verdict {
@@ -79,8 +80,11 @@ impl Sim {
         }
     }
 
-    /// Starts a process that runs `main`, now and at each restart. The process owns the threads
-    /// that it spawns and the sockets that it opens. Its threads keep running if `main` returns.
+    /// Starts a process that runs `main`, and does so again at each restart. The threads that it
+    /// spawns and the sockets that it opens belong to it. They keep running if `main` returns.
+    /// [`std::process::exit`] [ends them](Process::has_exited).
+    ///
+    /// Each start has its own [`std::process::id`].
     pub fn process(self, name: &str, main: impl Fn() + Send + Sync + 'static) -> Process {
         Process::start(name, Arc::new(main))
     }
@@ -88,6 +92,16 @@ impl Sim {
     /// Returns the process of the calling thread, or `None` for a thread of the scenario.
     pub fn current_process(self) -> Option<Process> {
         kernel::with(|kernel| Process::if_under_test(kernel, kernel.acting_process()))
+    }
+
+    /// Returns a folder that only this run of the seed uses. It is empty at first, and is removed
+    /// after the seed, also after a failure. All processes of the seed get the same folder.
+    ///
+    /// The files are real, and lie in [`std::env::temp_dir`]. The returned path is the same in each
+    /// run, but its canonical form is not. The seed fails if the folder cannot be created, and the
+    /// run fails if the folder cannot be removed.
+    pub fn temp_dir(self) -> &'static Path {
+        temp_dir::get().unwrap_or_else(|why| self.fail("temp_dir", why))
     }
 
     /// Returns the true time since the start. An `Instant` shows the clock of its process.
@@ -148,8 +162,8 @@ impl Sim {
     // ---- faults ----
 
     /// Ends all faults of the processes, the network and the ensembles' members. It restarts what
-    /// was killed or stopped. Clocks get their true rate back, but keep their offset from the true
-    /// time.
+    /// was killed or stopped, or has exited. Clocks get their true rate back, but keep the error
+    /// that they have.
     pub fn heal(self) {
         threads::atomically(None, || {
             kernel::with(|kernel| {

@@ -95,8 +95,14 @@ pub(crate) fn stop_if_dying() {
     }
 }
 
-/// Runs `act` at one instant, unless `act` waits. If `process` is given, `act` runs on behalf of
-/// that process, and reads its clock.
+/// Stops the threads of a process, except the caller, and waits until none of them runs.
+pub(crate) fn stop_process(process: ProcessId) {
+    while kernel::with(|kernel| kernel.stop_threads(process)) {
+        yield_now();
+    }
+}
+
+/// Runs `act` at one instant, with the clock of `process`. It may still wait.
 pub(crate) fn atomically<T>(process: Option<ProcessId>, act: impl FnOnce() -> T) -> T {
     let (acted_for, was_atomic) = kernel::with(|kernel| {
         let thread = kernel.current_thread();

@@ -263,6 +263,65 @@ fn failure_prints_a_command_that_repeats_it_with_only_the_needed_faults() {
 }
 
 #[test]
+fn report_says_if_shrinking_stopped_early() {
+    let details = |count: usize| {
+        let scenario = |sim: Sim| {
+            let happened = (0..count).filter(|n| sim.fault("Needed", n)).count();
+            sim.assert("not all", happened < count);
+        };
+        Runner::new(0..2).jobs(1).run(&[("a", &scenario)]).unwrap().failures.remove(0).details
+    };
+    assert_has(&details(300), &["Shrinking stopped early", "the last of 300 faults"]);
+    assert!(details(1).starts_with("faults:"));
+}
+
+struct PrintingLogger;
+
+impl log::Log for PrintingLogger {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        eprintln!("own logger: {}", record.args());
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+#[ignore = "fails, and installs a logger; another test runs it"]
+fn installs_a_logger_first() {
+    log::set_logger(&PrintingLogger).unwrap();
+    log::set_max_level(log::LevelFilter::Info);
+    check(1, |sim| {
+        log::info!("a record");
+        sim.fail("on purpose", "");
+    });
+}
+
+#[test]
+fn logger_of_the_program_gets_the_records_and_the_report_says_so() {
+    let output = output_of_failing("installs_a_logger_first", &[]);
+    assert_has(&output, &["own logger: a record", "The program has installed its own logger"]);
+}
+
+#[test]
+fn process_that_tries_to_install_a_logger_keeps_its_records() {
+    let failure = failure(|sim| {
+        sim.process("a", || {
+            let _ = log::set_logger(&PrintingLogger);
+            log::info!("a record");
+            log::set_logger(&PrintingLogger).unwrap();
+        });
+        sleep(SECOND);
+    });
+    assert_has(&failure.details, &["a record"]);
+    assert_has(&failure.message, &["SetLoggerError", "try_init"]);
+    assert!(!failure.details.contains("own logger"));
+}
+
+#[test]
 #[should_panic(expected = "never true in 20 seeds: [\"seven\"]")]
 fn sometimes_that_is_never_true_fails() {
     check(20, |sim| {

@@ -23,7 +23,15 @@ use crate::sys::HeapAccount;
 
 const MAX_EVENTS: usize = 50_000;
 
-/// The kernel of this seed. Only the running thread takes the lock, so nobody waits for it.
+/// The lowest process id. It is above all ids of Linux, so a signal cannot reach a real process.
+/// The client skips its check for a fork if it was created under such an id.
+pub(crate) const FIRST_PID: i32 = 10_000_000;
+/// The distance between the process ids of consecutive seeds, which may run at the same time.
+const PIDS_PER_SEED: i32 = 10_000;
+/// After this many seeds the process ids repeat, so that they fit into an `i32`.
+const SEEDS_PER_PID_CYCLE: u64 = 200_000;
+
+/// Only the running thread locks it, so nobody ever waits for it.
 static KERNEL: Mutex<Option<Kernel>> = Mutex::new(None);
 
 pub(crate) fn install(kernel: Kernel) {
@@ -63,10 +71,14 @@ pub(crate) struct ProcessState {
     pub(crate) name: String,
     /// Whether the process belongs to the program under test, and not to the scenario or a server.
     pub(crate) is_under_test: bool,
-    /// How often the process was started.
+    /// What `getpid` returns. Each start has a new id.
+    pub(crate) pid: i32,
+    /// How often it was started.
     pub(crate) start_count: u32,
     pub(crate) is_killed: bool,
-    /// Whether the process's main function has returned.
+    /// Whether its last start has called `exit`. Then it also counts as killed.
+    pub(crate) has_exited: bool,
+    /// Whether its function has returned.
     pub(crate) has_ended: bool,
     /// The memory that its threads have allocated since its last start.
     pub(crate) heap: HeapAccount,
@@ -80,8 +92,8 @@ pub(crate) struct ProcessState {
 }
 
 impl ProcessState {
-    pub(crate) fn new(name: &str, is_under_test: bool) -> Self {
-        Self { name: name.into(), is_under_test, ..Self::default() }
+    pub(crate) fn new(name: &str, is_under_test: bool, pid: i32) -> Self {
+        Self { name: name.into(), is_under_test, pid, ..Self::default() }
     }
 
     pub(crate) fn is_paused(&self, now: Nanos) -> bool {
@@ -119,6 +131,9 @@ pub(crate) struct Kernel {
     pub(crate) now: Nanos,
     pub(crate) time_limit: Nanos,
     pub(crate) processes: Vec<ProcessState>,
+    last_pid: i32,
+    /// Whether any process has called `exit`.
+    pub(crate) has_seen_exit: bool,
     pub(crate) threads: Vec<Thread>,
     pub(crate) running_thread: ThreadId,
     /// The threads that have neither ended nor been killed.
@@ -149,11 +164,14 @@ impl Kernel {
         let scheduler = Scheduler::new(seeds.fork());
         let mut network_rng = seeds.fork();
         let max_latency = network_rng.choice([200, 1_000, 4_000, 20_000]).unwrap_or(200) * 1_000;
+        let pid = FIRST_PID + (job.seed % SEEDS_PER_PID_CYCLE) as i32 * PIDS_PER_SEED;
         Self {
             job,
             now: 0,
             time_limit: 3600 * SECOND,
-            processes: vec![ProcessState::new("scenario", false)],
+            processes: vec![ProcessState::new("scenario", false, pid)],
+            last_pid: pid,
+            has_seen_exit: false,
             threads: vec![Thread::new(SCENARIO_PROCESS, seeds.fork())],
             running_thread: 0,
             live_threads: vec![0],
@@ -179,6 +197,11 @@ impl Kernel {
     /// files that the running thread creates.
     pub(crate) fn acting_process(&self) -> ProcessId {
         self.threads[self.running_thread].acts_for
+    }
+
+    pub(crate) fn next_pid(&mut self) -> i32 {
+        self.last_pid += 1;
+        self.last_pid
     }
 
     pub(crate) fn deadline_after(&self, time: Duration) -> Nanos {

@@ -284,13 +284,13 @@ impl Kernel {
         }
     }
 
-    /// Stops the threads of a process. A runnable thread may hold a shared lock, so it is only
-    /// marked as dying. Returns whether any thread is dying.
+    /// Stops the threads of a process, except the running thread. A runnable thread may hold a
+    /// shared lock, so it is only marked as dying. Returns whether any thread is dying.
     pub(crate) fn stop_threads(&mut self, process: ProcessId) -> bool {
         let mut has_dying = false;
         self.live_threads.retain(|id| {
             let thread = &mut self.threads[*id];
-            if thread.process != process {
+            if thread.process != process || *id == self.running_thread {
                 return true;
             }
             thread.is_dying = thread.wait == Wait::Runnable;

@@ -296,16 +296,20 @@ impl Runner {
     fn explain_failure(
         &self,
         worker: &mut WorkerProcess,
-        job: Job,
+        mut job: Job,
         failure: &Failure,
     ) -> io::Result<Failure> {
         // If the user has chosen one seed or a list of faults, show that run without shrinking.
         let is_search = self.seeds.end - self.seeds.start > 1 && self.faults.is_none();
-        let job = if is_search { shrink::shrink(worker, job, &failure.check)? } else { job };
+        let note = if is_search { shrink::shrink(worker, &mut job, &failure.check)? } else { None };
         let outcome = worker.run(&Job { max_events: self.events.max(1), ..job.clone() })?;
         let again = Failure::from_outcome(&failure.scenario, job.seed, outcome);
         Ok(match again.filter(|again| again.check == failure.check) {
-            Some(again) => Failure { faults: job.faults.map(|faults| faults.join(",")), ..again },
+            Some(again) => Failure {
+                faults: job.faults.map(|faults| faults.join(",")),
+                details: note.unwrap_or_default() + &again.details,
+                ..again
+            },
             None => Failure {
                 details: "It did not fail so in a second run.\n".into(),
                 ..failure.clone()

@@ -82,7 +82,8 @@ pub struct Failure {
     /// The faults that remain after shrinking, separated by commas. `None` if none was dropped.
     pub faults: Option<String>,
     /// The faults that have happened, and the last events. After a deadlock, the time limit or
-    /// [`eventually`](crate::Sim::eventually), also what each thread waits for.
+    /// [`eventually`](crate::Sim::eventually), also what each thread waits for. It also says if
+    /// shrinking has stopped early, and if the program's own logger has taken the log records.
     pub details: String,
 }
 

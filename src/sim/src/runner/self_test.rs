@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::worker::WorkerProcess;
-use crate::kernel::{self, clock::WALL_START, fd::FIRST_FD};
+use crate::kernel::{self, FIRST_PID, clock::WALL_START, fd::FIRST_FD};
 use crate::mutex::locked;
 use crate::outcome::Job;
 use crate::sim::Sim;
@@ -30,6 +30,7 @@ pub(super) fn scenario(sim: Sim) {
     sim.assert("Condvar", is_about(sim.now(), 2 * MINUTE));
     let spawned = thread::spawn(crate::thread_mode::is_simulated).join();
     sim.assert("thread::spawn", spawned.is_ok_and(|is_simulated| is_simulated));
+    sim.assert("process::id", std::process::id() >= FIRST_PID as u32);
     sim.assert("TcpStream", echo());
 
     // The runner checks that this hash order is the same in both runs.

@@ -9,7 +9,7 @@ use super::{Scenario, self_test, watchdog};
 use crate::kernel::{self, Kernel};
 use crate::outcome::{Job, encode_record};
 use crate::sim::{Sim, check_invariants};
-use crate::{ending, sys, thread_mode};
+use crate::{ending, logger, sys, temp_dir, thread_mode};
 
 /// The exit code of a forked process that has received no job.
 const NO_JOB_EXIT_CODE: i32 = 97;
@@ -18,7 +18,9 @@ const NO_JOB_EXIT_CODE: i32 = 97;
 pub(super) fn serve(scenarios: &[Scenario<'_>]) -> ! {
     let Ok(socket) = io::stdin().as_fd().try_clone_to_owned() else { sys::exit(1) };
     let mut runner = ending::RUNNER_SOCKET.get_or_init(|| socket.into());
-    let prepared = sys::reserve_heap().and_then(|()| runner.write_all(b"ready\n"));
+    let prepared = sys::reserve_heap()
+        .and_then(|()| sys::empty_standard_input())
+        .and_then(|()| runner.write_all(b"ready\n"));
     if let Err(error) = prepared {
         let _ = runner.write_all(
             format!("ready\n{}", encode_record(&["error", &error.to_string()])).as_bytes(),
@@ -27,14 +29,17 @@ pub(super) fn serve(scenarios: &[Scenario<'_>]) -> ! {
         let _ = io::copy(&mut runner, &mut io::sink());
         sys::exit(1);
     }
-    if log::set_logger(&EventLogger).is_ok() {
-        log::set_max_level(log::LevelFilter::Debug);
-    }
+    logger::install();
+    temp_dir::choose_path();
     loop {
         let line = match sys::run_in_child(|| run_job(runner, scenarios)) {
             Ok(status) if status.code() == Some(NO_JOB_EXIT_CODE) => sys::exit(0),
             Ok(status) => encode_record(&["ended", &status.to_string()]),
             Err(error) => encode_record(&["error", &format!("cannot fork: {error}")]),
+        };
+        let line = match temp_dir::remove() {
+            Ok(()) => line,
+            Err(why) => encode_record(&["error", &why]),
         };
         // A crash may have left half a line.
         if runner.write_all(format!("\n{line}").as_bytes()).is_err() {
@@ -55,9 +60,10 @@ fn run_job(runner: &UnixStream, scenarios: &[Scenario<'_>]) -> i32 {
         let location = panic.location().map(|at| format!("{}:{}", at.file(), at.line()));
         let text = panic.payload().downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.payload().downcast_ref::<&str>().copied());
+        let text = text.unwrap_or("");
         ending::fail(
             &format!("panic at {}", location.unwrap_or_default()),
-            text.unwrap_or(""),
+            &format!("{text}{}", logger::advice_on_panic(text)),
             false,
         )
     }));
@@ -76,22 +82,4 @@ fn run_job(runner: &UnixStream, scenarios: &[Scenario<'_>]) -> i32 {
             Err(error) => ending::fail("start", &error.to_string(), false),
         }
     })
-}
-
-/// The logger of a simulation, which stores log records as events.
-struct EventLogger;
-
-impl log::Log for EventLogger {
-    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
-        thread_mode::is_simulated()
-    }
-
-    fn log(&self, record: &log::Record<'_>) {
-        if thread_mode::is_simulated() {
-            let text = record.args().to_string();
-            kernel::with(|kernel| kernel.log(&text, record.level() >= log::Level::Debug));
-        }
-    }
-
-    fn flush(&self) {}
 }

@@ -1,9 +1,8 @@
 //! A worker is a second copy of the program, which forks once for each seed.
 //!
 //! A seed needs fresh statics, and leaves threads behind. The test's own process cannot be forked
-//! for that, because other tests run in it. So the runner starts the program again with only this
-//! test. When that copy reaches the same call, it serves the runner's jobs. Its standard input is a
-//! socket to the runner.
+//! for that, because other tests run in it. So the program is started again with only this test,
+//! and stops at the same call. Until then, its standard input is a socket to the runner.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Write};

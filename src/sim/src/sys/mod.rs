@@ -20,7 +20,9 @@ macro_rules! real {
 mod heap;
 mod symbols;
 
+use std::fs::File;
 use std::io;
+use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -83,6 +85,24 @@ pub(crate) fn run_in_child(child: impl FnOnce() -> i32) -> io::Result<ExitStatus
         }
         _ => Err(io::Error::last_os_error()),
     }
+}
+
+/// Replaces the standard input with `/dev/null`.
+pub(crate) fn empty_standard_input() -> io::Result<()> {
+    let null = File::open("/dev/null")?;
+    // SAFETY: it takes numbers, and descriptor 0 stays open.
+    if unsafe { libc::dup2(null.as_raw_fd(), 0) } < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(())
+}
+
+/// Keeps `file` open under the first free descriptor from `min_fd` on, and returns that descriptor.
+/// Child processes inherit it.
+pub(crate) fn keep_open(file: &File, min_fd: RawFd) -> io::Result<RawFd> {
+    // SAFETY: it takes numbers, and replaces no descriptor.
+    let fd = unsafe { libc::fcntl(file.as_raw_fd(), libc::F_DUPFD, min_fd) };
+    if fd < 0 { Err(io::Error::last_os_error()) } else { Ok(fd) }
 }
 
 /// Keeps this thread and the threads that it spawns on one core, where a woken thread does not

@@ -69,9 +69,9 @@ replace! {
         libc::SYS_futex => futex(a, b as c_int, c as u32, d as _),
         _ => Ok(calls::fill_random(bytes_mut(a as _, b))),
     };
-    // All processes share one pid. Otherwise a guard would see another pid when the scenario
-    // inspects it, and would report a fork.
-    fn getpid() -> c_int, if true => Ok(100);
+    fn getpid() -> c_int, if true => {
+        Ok(kernel::with(|kernel| kernel.processes[kernel.acting_process()].pid) as usize)
+    };
     fn getrandom(into: *mut u8, len: usize, flags: c_uint) -> isize, if true => {
         Ok(calls::fill_random(bytes_mut(into, len)))
     };
@@ -220,7 +220,10 @@ replace! {
 
     // ---- the end of the process ----
 
-    fn exit(code: c_int) -> c_int, if true => ending::fail("exit", &format!("exit({code}) was called"), false);
+    fn exit(code: c_int) -> c_int, if true => calls::exit(&format!("exit({code})"));
+    // `std::process::exit` lets only its first caller reach `exit`. Later callers wait in `pause`,
+    // so their exit codes are unknown.
+    fn pause() -> c_int, if kernel::with(|kernel| kernel.has_seen_exit) => calls::exit("exit");
     fn abort() -> c_int, if true => ending::fail("abort", "the program has aborted", false);
 }
 
