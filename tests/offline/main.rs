@@ -39,5 +39,7 @@ mod system_calls;
 mod tls;
 #[cfg(feature = "tls")]
 mod tls_certificates;
+#[cfg(feature = "keystore")]
+mod tls_stores;
 mod watching;
 mod wire;

@@ -9,7 +9,8 @@ use crate::text::{self, TextError};
 /// The password of a store or of an encrypted key, for [`Tls`](crate::Tls). It is made from text,
 /// from bytes or from a [`Secret`], or it names a [file](Self::file).
 ///
-/// It may have up to 1,024 bytes. An empty password is the same as none.
+/// It may have up to 1,024 bytes. An empty password is the same as none. A PKCS12 store may encode
+/// the empty password as OpenSSL does, or as Windows, .NET and Bouncy Castle do.
 #[derive(Clone, Debug)]
 pub struct TlsPassword(PasswordSource);
 

@@ -79,8 +79,10 @@ pub(super) fn decrypt(
         return cipher.decrypt(key, iv, data);
     }
     let hash = &digest::SHA1_FOR_LEGACY_USE_ONLY;
-    let derive = |purpose, len| pkcs12_key(hash, password, salt, count, purpose, len);
-    cipher.decrypt(&derive(PURPOSE_KEY, cipher.key_len()), &derive(PURPOSE_IV, 8), data)
+    with_pkcs12_encodings(password, |password| {
+        let derive = |purpose, len| pkcs12_key(hash, password, salt, count, purpose, len);
+        cipher.decrypt(&derive(PURPOSE_KEY, cipher.key_len()), &derive(PURPOSE_IV, 8), data.clone())
+    })
 }
 
 /// Decrypts what follows `DEK-Info:`: the cipher, a comma, the IV in hex, and the key in base64.
@@ -126,9 +128,12 @@ pub(super) fn verify_mac(
     let salt = fields.field()?.content;
     let count = budget.spend(fields.next().map_or(Ok(1), |count| count?.number())?)?;
     let hash = algorithm.digest_algorithm();
-    let key = pkcs12_key(hash, password, salt, count, PURPOSE_MAC, hash.output_len());
-    hmac::verify(&hmac::Key::new(algorithm, &key), data, result.field()?.content)
-        .map_err(|_| StoreError::WrongPassword)
+    let expected = result.field()?.content;
+    with_pkcs12_encodings(password, |password| {
+        let key = pkcs12_key(hash, password, salt, count, PURPOSE_MAC, hash.output_len());
+        hmac::verify(&hmac::Key::new(algorithm, &key), data, expected)
+            .map_err(|_| StoreError::WrongPassword)
+    })
 }
 
 fn decrypt_pbes2(
@@ -189,18 +194,31 @@ const PURPOSE_KEY: u8 = 1;
 const PURPOSE_IV: u8 = 2;
 const PURPOSE_MAC: u8 = 3;
 
-/// Derives `len` bytes, by RFC 7292, appendix B.2.
+/// Calls `attempt` with the password as PKCS12 encodes it: in UTF-16, followed by two zero bytes.
+/// Windows, .NET and Bouncy Castle encode the empty password as no bytes, so that form is tried
+/// next.
+fn with_pkcs12_encodings<T>(
+    password: &Secret,
+    attempt: impl Fn(&[u8]) -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
+    let terminated = Zeroizing::new([utf16(password).as_slice(), &[0, 0]].concat());
+    match attempt(&terminated) {
+        Err(StoreError::WrongPassword) if password.expose().is_empty() => attempt(&[]),
+        result => result,
+    }
+}
+
+/// Derives `len` bytes from an encoded password, by RFC 7292, appendix B.2.
 fn pkcs12_key(
     hash: &'static digest::Algorithm,
-    password: &Secret,
+    password: &[u8],
     salt: &[u8],
     count: NonZeroU32,
     purpose: u8,
     len: usize,
 ) -> SecretBytes {
     let block_len = hash.block_len();
-    let password = Zeroizing::new([utf16(password).as_slice(), &[0, 0]].concat());
-    let parts = [salt, &password].map(|part| (part, part.len().next_multiple_of(block_len)));
+    let parts = [salt, password].map(|part| (part, part.len().next_multiple_of(block_len)));
     let mut input = Zeroizing::new(Vec::with_capacity(parts.iter().map(|(_, len)| len).sum()));
     input.extend(parts.iter().flat_map(|(part, len)| part.iter().cycle().take(*len)));
     let mut key = Zeroizing::new(Vec::with_capacity(len + hash.output_len()));
@@ -261,6 +279,7 @@ impl Cipher {
     }
 }
 
+/// Decrypts a key or a list of bags. Both are ASN.1 sequences.
 fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
     key: &[u8],
     iv: &[u8],
@@ -273,6 +292,10 @@ fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
     }
     let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| StoreError::WrongPassword)?.len();
     data.truncate(len);
+    // One of 256 wrong passwords leaves valid padding.
+    Element::parse_exact(&data)
+        .and_then(Element::sequence)
+        .map_err(|_| StoreError::WrongPassword)?;
     Ok(data)
 }
 

@@ -138,8 +138,7 @@ impl Passwords {
         &self,
         mut with: impl FnMut(&Secret) -> Result<SecretBytes, StoreError>,
     ) -> Result<PrivateKeyDer<'static>, String> {
-        // One in 256 wrong passwords yields valid padding, so a parse error also means a wrong
-        // password.
+        // A wrong password may yield a sequence that is no key.
         let mut attempt =
             |password| private_key(with(password)?).map_err(|_| StoreError::WrongPassword);
         let has_key_password = !self.key.expose().is_empty();

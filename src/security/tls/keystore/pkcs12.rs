@@ -52,13 +52,7 @@ fn decrypt(
     let (_, mut fields) = fields.field()?.split_oid()?;
     let algorithm = fields.field()?;
     let encrypted = fields.field()?.octets()?;
-    let plain = encryption::decrypt(algorithm, encrypted, password, budget)?;
-    // One in 256 wrong passwords yields valid padding, so a parse error also means a wrong
-    // password.
-    Element::parse_exact(&plain)
-        .and_then(Element::sequence)
-        .map_err(|_| StoreError::WrongPassword)?;
-    Ok(plain)
+    encryption::decrypt(algorithm, encrypted, password, budget)
 }
 
 #[derive(Default)]
