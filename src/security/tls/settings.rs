@@ -33,7 +33,7 @@ use crate::security::tls::password::TlsPassword;
 /// |---|---|---|
 /// | PEM | `tls` | UTF-8 or UTF-16, also indented |
 /// | an encrypted key in PEM | `keystore` | PKCS #8, and OpenSSL's traditional form (`Proc-Type`) |
-/// | PKCS12 (`.p12`, `.pfx`) | `keystore` | as `keytool` and OpenSSL write it, with AES-CBC, 3DES or RC2 |
+/// | PKCS12 (`.p12`, `.pfx`) | `keystore` | as `keytool` and OpenSSL write it |
 /// | JKS | `keystore` | as `keytool` writes it |
 ///
 /// ```no_run
@@ -46,10 +46,19 @@ use crate::security::tls::password::TlsPassword;
 ///     .identity_password(TlsPassword::file("/run/secrets/keystore-password"));
 /// ```
 ///
-/// A store may have up to 100 keys, and the iteration counts of a file may add up to 5,000,000.
-/// JCEKS, BCFKS, scrypt, PBMAC1 and RC4 are not supported. With *ring*, a key must be RSA with
-/// 2,048 to 4,096 bits, ECDSA with P-256 or P-384, or Ed25519. In a build without optimization,
-/// opening a PKCS12 store takes seconds.
+/// Only these algorithms are supported:
+///
+/// | part | algorithms |
+/// |---|---|
+/// | a key, with *ring* | RSA with 2,048, 3,072 or 4,096 bits, but not RSASSA-PSS; ECDSA with P-256 or P-384; Ed25519 |
+/// | encryption by PBES2 | PBKDF2 with SHA-1, SHA-256, SHA-384 or SHA-512; AES-CBC, or 3DES with three keys |
+/// | older encryption in PKCS12 and PKCS #8 | SHA-1 and 3DES with three keys; SHA-1 and RC2 with 40 or 128 bits; MD5 and DES |
+/// | encryption in the traditional form | AES-CBC, or 3DES with three keys |
+/// | the MAC of PKCS12 | PKCS12's own, with SHA-1, SHA-256, SHA-384 or SHA-512 |
+///
+/// So scrypt, PBMAC1 and RC4 are not supported, nor are the formats JCEKS and BCFKS. A store may
+/// have up to 100 keys, and the iteration counts of a file may add up to 5,000,000. In a build
+/// without optimization, opening a PKCS12 store takes seconds.
 ///
 /// The client reads the files when it starts, and reads them again before a new connection if one
 /// of them has changed. So you can replace certificates without a restart. If the new files are

@@ -320,7 +320,10 @@ fn certified_key(entry: KeyEntry, provider: &CryptoProvider) -> Result<Certified
         }
         error => format!("{name}: the certificate and the key cannot be used: {error}"),
     };
-    let key = provider.key_provider.load_private_key(key).map_err(unusable)?;
+    let key = provider.key_provider.load_private_key(key).map_err(|error| match error {
+        Error::General(why) => format!("{name}: {UNUSABLE_KEY_ERROR} ({why})"),
+        error => unusable(error),
+    })?;
     let certified = CertifiedKey::new(chain, key);
     match certified.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(certified),
@@ -340,6 +343,10 @@ fn certified_key(entry: KeyEntry, provider: &CryptoProvider) -> Result<Certified
         Err(error) => Err(unusable(error)),
     }
 }
+
+const UNUSABLE_KEY_ERROR: &str = "the private key cannot be used: it is damaged, or of a kind that is \
+    not supported. With ring, it must be RSA with 2048, 3072 or 4096 bits (not RSASSA-PSS), ECDSA \
+    with P-256 or P-384, or Ed25519";
 
 #[cfg(test)]
 mod tests {

@@ -76,3 +76,27 @@ fn mac_is_verified_with_the_empty_password_that_has_no_bytes() {
     let why = open(&bytes).expect_err("the MAC is wrong");
     assert!(why.contains("the store is protected"), "{why}");
 }
+
+#[test]
+fn error_for_pbmac1_names_it_and_another_mac() {
+    const SHA_256: [u8; 9] = [0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1];
+    const PBMAC1: [u8; 9] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
+    // OpenSSL before 3.4 cannot write PBMAC1, so the test replaces the MAC's identifier.
+    let file = exported("-macalg sha256");
+    let mut bytes = fs::read(&file).expect("a store");
+    let at = bytes.windows(9).rposition(|part| part == SHA_256).expect("a MAC");
+    bytes[at..at + 9].copy_from_slice(&PBMAC1);
+    fs::write(&file, bytes).expect("our own directory");
+    let why = open(with_keys(&file).identity_password("tiger")).expect_err("not supported");
+    assert!(why.contains("the MAC PBMAC1 is not supported") && why.contains("-macalg"), "{why}");
+}
+
+#[test]
+fn error_for_an_unsupported_key_names_the_supported_keys() {
+    for kind in ["rsa:2560", "rsa-pss", "ec -pkeyopt ec_paramgen_curve:P-521"] {
+        let file =
+            made(&format!("openssl req -x509 -newkey {kind} -nodes -subj /CN=a -keyout - >out"));
+        let why = open(with_keys(&file)).expect_err(kind);
+        assert!(why.contains("2048, 3072 or 4096 bits") && !why.contains("unexpected"), "{why}");
+    }
+}

@@ -123,7 +123,8 @@ pub(super) fn verify_mac(
         "2.16.840.1.101.3.4.2.1" => hmac::HMAC_SHA256,
         "2.16.840.1.101.3.4.2.2" => hmac::HMAC_SHA384,
         "2.16.840.1.101.3.4.2.3" => hmac::HMAC_SHA512,
-        other => return Err(StoreError::Unsupported(format!("the MAC {other}"))),
+        "1.2.840.113549.1.5.14" => return Err(StoreError::UnsupportedMac("PBMAC1".into())),
+        other => return Err(StoreError::UnsupportedMac(other.into())),
     };
     let salt = fields.field()?.content;
     let count = budget.spend(fields.next().map_or(Ok(1), |count| count?.number())?)?;

@@ -13,6 +13,11 @@ pub(super) enum StoreError {
     WrongPassword,
     #[error("{0} is not supported; write the file again with AES-256-CBC, PBKDF2 and SHA-256")]
     Unsupported(String),
+    #[error(
+        "the MAC {0} is not supported; write the store again with PKCS12's own MAC and SHA-256, as \
+         `openssl pkcs12 -export -macalg sha256` of OpenSSL 3 does"
+    )]
+    UnsupportedMac(String),
 }
 
 impl From<der::Error> for StoreError {
