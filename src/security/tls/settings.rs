@@ -65,6 +65,10 @@ use crate::security::tls::password::TlsPassword;
 /// incomplete, or a certificate does not match its key, the client logs a warning and continues to
 /// use the old ones.
 ///
+/// The client does not notice a change of the system's CAs. If they may change while it runs, pass
+/// the system's bundle, such as `/etc/ssl/certs/ca-certificates.crt`, to
+/// [`ca_file`](Self::ca_file).
+///
 /// # Cryptography
 /// The client uses *ring*. To use another provider, such as aws-lc-rs, install it for all of rustls
 /// with `CryptoProvider::install_default`.
