@@ -92,6 +92,16 @@ fn certificate_for_another_name_is_accepted_as_apache_does() {
 }
 
 #[test]
+fn self_signed_server_is_accepted_only_if_its_certificate_is_given() {
+    let all = certificates();
+    let server = Server::with(&Options::new().tls().identity(&all.server_self_signed));
+    let at = server.connect_string();
+    programs::case("tls", "connects", &at, &files(&all.server_self_signed.certificate, None));
+    let said = programs::case("tls", "never_connects", &at, &files(&all.ca, None));
+    assert!(said.contains("itself in the file of the trusted CAs"), "{said}");
+}
+
+#[test]
 fn certificate_of_another_ca_is_refused_and_the_log_says_why() {
     let server = Server::with(&Options::new().tls());
     let files = files(&certificates().other_ca, None);

@@ -5,15 +5,23 @@ use std::sync::mpsc::channel;
 use std::thread;
 
 use rustls::{ServerConnection, StreamOwned};
-use zookeeper_blocking::{ConnectFailure, Error, Tls, Verify};
+use zookeeper_blocking::{ClientBuilder, ConnectFailure, Error, Tls, Verify};
 
 use crate::fixtures::{hurried, soon};
-use crate::support::certificates::{Identity, certificates};
+use crate::support::certificates::{Identity, certificates, run};
 use crate::support::ports;
+use crate::support::server::temporary_directory;
 use crate::tls::{Peer, config_with, short_lived_keys, tls};
 
 /// Connects to a server with this certificate. Returns why the client has refused it, if it has.
 fn refusal(server: &Identity, tls: Tls) -> Option<String> {
+    refusal_with(server, |builder| builder.tls(tls))
+}
+
+fn refusal_with(
+    server: &Identity,
+    configure: impl FnOnce(ClientBuilder) -> ClientBuilder,
+) -> Option<String> {
     let (listener, config) = (ports::listen(), config_with(server));
     let at = format!("127.0.0.1:{}", ports::port_of(&listener));
     let (report, reports) = channel();
@@ -30,7 +38,7 @@ fn refusal(server: &Identity, tls: Tls) -> Option<String> {
             return;
         }
     });
-    match hurried(&at).tls(tls).connect() {
+    match configure(hurried(&at)).connect() {
         Ok(_) => None,
         Err(Error::Connect { tried, .. }) => {
             let report = reports.recv_timeout(soon()).expect("a handshake");
@@ -77,6 +85,75 @@ fn certificate_is_accepted_by_its_ca_or_its_fingerprint() {
     assert_eq!(refusal(&all.server, Tls::new().ca_pem(fs::read(&all.ca).expect("a file"))), None);
     assert_eq!(refusal(&all.server_wrong_name, tls().verify(Verify::CaOnly)), None);
     assert_eq!(refusal(&all.server_self_signed, pinned(&all.server_self_signed)), None);
+}
+
+/// Returns a new certificate for 127.0.0.1 that is its own issuer, and is marked as a CA. `period`
+/// has options of `openssl ca`.
+fn self_signed(period: &str) -> Identity {
+    let home = temporary_directory();
+    let script = format!(
+        r"
+        printf '%s\n' '[ca]' default_ca=own '[own]' database=issued new_certs_dir=. rand_serial=yes \
+            default_md=sha256 policy=names '[names]' commonName=supplied >config
+        printf '%s\n' basicConstraints=critical,CA:true subjectAltName=IP:127.0.0.1 >extensions
+        touch issued
+        openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=own -keyout key -out csr
+        openssl ca -config config -batch -notext -selfsign -keyfile key -extfile extensions {period} \
+            -in csr -out crt
+        cat crt key >pem
+        "
+    );
+    run(&home, &script);
+    Identity { certificate: home.join("crt"), key: home.join("key"), both: home.join("pem") }
+}
+
+fn given(server: &Identity) -> Tls {
+    Tls::new().ca_file(&server.certificate)
+}
+
+#[test]
+fn certificate_that_is_itself_given_as_a_ca_is_accepted() {
+    let all = certificates();
+    let own = self_signed("-days 2");
+    assert_eq!(refusal(&own, given(&own)), None);
+    assert_eq!(refusal(&all.server, given(&all.server)), None, "its issuer is not given");
+    // These are the settings of the C library. The certificate is for `localhost` only.
+    let for_any_name = given(&all.server_self_signed).verify(Verify::CaOnly);
+    assert_eq!(refusal(&all.server_self_signed, for_any_name), None);
+}
+
+#[cfg(all(feature = "sasl", feature = "gssapi"))]
+#[test]
+fn self_signed_server_in_the_trust_store_of_a_java_client_is_accepted() {
+    let own = self_signed("-days 2");
+    let properties = temporary_directory().join("client.properties");
+    let store = own.certificate.display();
+    let text = format!("zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location={store}");
+    fs::write(&properties, text).expect("our own directory");
+    let configure = |builder: ClientBuilder| builder.java_config(properties, "").expect("valid");
+    assert_eq!(refusal_with(&own, configure), None);
+}
+
+#[test]
+fn given_certificate_needs_its_period_and_its_name_and_admits_no_other_certificate() {
+    let all = certificates();
+    let own = self_signed("-days 2");
+    let namesake = self_signed("-days 2");
+    let expired = self_signed("-startdate 20200101000000Z -enddate 20210101000000Z");
+    let any_name = |server| given(server).verify(Verify::CaOnly);
+    for (server, tls, words) in [
+        (&expired, any_name(&expired), "expired"),
+        (&all.server_expired, any_name(&all.server_expired), "expired"),
+        (&all.server_self_signed, given(&all.server_self_signed), "add the name"),
+        (&all.server_wrong_name, given(&all.server_wrong_name), "add the name"),
+        (&namesake, any_name(&own), "is that of a CA"),
+        (&all.server_wrong_name, any_name(&all.server), "not signed by a trusted CA"),
+        (&own, given(&own).crl_file(&all.crl), "no revocation list"),
+        (&all.server_revoked, any_name(&all.server_revoked).crl_file(&all.crl), "not signed"),
+    ] {
+        let why = refusal(server, tls).expect(words);
+        assert!(why.contains(words), "{words}: {why}");
+    }
 }
 
 #[test]

@@ -1,14 +1,14 @@
-//! The checks of a server's certificate that rustls does not have: pinned certificates, and
-//! certificates for other names. By default rustls itself verifies the name; see
-//! [`source`](super::source).
+//! The checks of a server's certificate that rustls does not have: pinned certificates,
+//! certificates that are themselves trusted, and certificates for other names.
 
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::hash::HashAlgorithm;
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, SignatureScheme, SupportedCipherSuite,
 };
@@ -16,22 +16,27 @@ use rustls::{
 use crate::security::tls::fingerprint::Fingerprint;
 use crate::security::tls::keystore::has_common_name;
 
-/// Accepts certificates that fail only rustls' check of the host name. The rest of the certificate
-/// is checked as usual.
+/// Accepts what rustls accepts with the trusted CAs, and the exceptions that its fields describe.
 #[derive(Debug)]
-pub(super) struct RelaxedNameVerifier(
-    pub(super) Arc<WebPkiServerVerifier>,
-    pub(super) AcceptedNames,
-);
+pub(super) struct Trusted {
+    pub(super) rustls: Arc<WebPkiServerVerifier>,
+    /// The certificates that the caller has passed as CAs. A server may present one of them, even
+    /// if it is marked as a CA or its issuer is unknown. Its key could sign a server's certificate
+    /// anyway.
+    pub(super) given: Vec<CertificateDer<'static>>,
+    pub(super) names: AcceptedNames,
+}
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum AcceptedNames {
+    /// The alternative names, as in rustls.
+    Alternative,
     Any,
-    /// The common name, if the certificate has no alternative names.
+    /// Also the common name, if the certificate has no alternative names.
     Common,
 }
 
-impl ServerCertVerifier for RelaxedNameVerifier {
+impl ServerCertVerifier for Trusted {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -40,18 +45,32 @@ impl ServerCertVerifier for RelaxedNameVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self.0.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            // rustls checks the name last, so all other checks have passed. The tests verify that
-            // order.
+        // rustls checks the period of validity first, then the mark of a CA and the issuer, and the
+        // name last. The tests verify that order.
+        let checked =
+            match self.rustls.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+                Err(Error::InvalidCertificate(problem))
+                    if (problem == CertificateError::UnknownIssuer
+                        || is_marked_as_ca(&problem))
+                        && self.given.iter().any(|given| given == certificate) =>
+                {
+                    verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
+                }
+                checked => checked.map(drop),
+            };
+        let accepts_other_name = || match self.names {
+            AcceptedNames::Alternative => false,
+            AcceptedNames::Any => true,
+            AcceptedNames::Common => has_common_name(certificate, intermediates, name),
+        };
+        match checked {
+            Ok(()) => {}
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if self.1 == AcceptedNames::Any
-                || has_common_name(certificate, intermediates, name) =>
-            {
-                Ok(ServerCertVerified::assertion())
-            }
-            checked => checked,
+            )) if accepts_other_name() => {}
+            Err(error) => return Err(error),
         }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -60,7 +79,7 @@ impl ServerCertVerifier for RelaxedNameVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signature)
+        self.rustls.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -69,12 +88,18 @@ impl ServerCertVerifier for RelaxedNameVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signature)
+        self.rustls.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
+        self.rustls.supported_verify_schemes()
     }
+}
+
+/// Whether rustls has refused a certificate because it is marked as a CA. rustls has no variant for
+/// that error.
+pub(super) fn is_marked_as_ca(problem: &CertificateError) -> bool {
+    format!("{problem:?}").contains("CaUsedAsEndEntity")
 }
 
 /// Accepts certificates by their fingerprints. The server must still prove that it has the key.

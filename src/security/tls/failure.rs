@@ -5,7 +5,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error};
 
 use crate::error::{ConnectError, ConnectFailure};
-use crate::security::tls::custom_verifiers::NOT_PINNED;
+use crate::security::tls::custom_verifiers::{NOT_PINNED, is_marked_as_ca};
 
 /// Explains an error that rustls has caused. Returns `None` for any other error.
 pub(crate) fn reason(error: &io::Error) -> Option<ConnectError> {
@@ -64,9 +64,9 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         CertificateError::UnknownRevocationStatus => {
             "the revocation list does not cover the CA of the server's certificate: see `Tls::crl_file`".into()
         }
-        // rustls has no variant for this error of webpki.
-        other if format!("{other:?}").contains("CaUsedAsEndEntity") => {
-            "the server's certificate is that of a CA, as `openssl req -x509` makes it: see `Verify::Pinned`"
+        ca if is_marked_as_ca(ca) => {
+            "the server's certificate is that of a CA, as `openssl req -x509` makes it. It is accepted only if \
+             it is itself in the file of the trusted CAs, and there is no revocation list: see `Tls::ca_file`"
                 .into()
         }
         old if is_before_version_3(old) => {

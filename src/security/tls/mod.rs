@@ -1,8 +1,9 @@
 //! TLS, by rustls.
 //!
 //! rustls verifies the server's certificate and the name in it; [`source`] configures that. If the
-//! settings say so, [`custom_verifiers`] accepts a pinned certificate, or a certificate for any
-//! name, instead. [`failure`] turns a refused certificate into an error that says what to do.
+//! settings say so, [`custom_verifiers`] also accepts a certificate that is pinned, is itself
+//! trusted, or is for another name. [`failure`] turns a refused certificate into an error that says
+//! what to do.
 //! [`contents`] reads the files: with [`pem`], or with [`keystore`] if they are stores or encrypted.
 //!
 //! ```text

@@ -193,13 +193,19 @@ impl Tls {
     /// In a store, the CAs are the trusted certificates (`trustedCertEntry`), and not the
     /// certificates of its keys. A PKCS12 store of OpenSSL has no such entries; if it has no key,
     /// all its certificates count.
+    ///
+    /// The file may also contain the servers' own certificates, such as self-signed ones. If a
+    /// server presents exactly such a certificate, it needs no trusted issuer, and may be marked as
+    /// a CA, unless there is a [`crl_file`](Self::crl_file). Its period of validity and its name
+    /// are still checked. The key of each certificate in the file can sign for other servers; to
+    /// prevent that, use [`Verify::Pinned`].
     #[doc(alias("truststore", "trustStore", "ca", "verify_certs"))]
     pub fn ca_file(mut self, pem: impl AsRef<Path>) -> Self {
         self.trust = Trust::File(pem.as_ref().to_owned());
         self
     }
 
-    /// Trusts only the CAs in this PEM text.
+    /// Trusts only the CAs in this PEM text, as [`ca_file`](Self::ca_file) does.
     pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.trust = Trust::Pem(Secret::from(pem.into()));
         self

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{ResolvesClientCert, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
@@ -19,7 +19,7 @@ use crate::error::{ConnectError, ConnectFailure};
 use crate::io::log_targets::CERTIFICATES;
 use crate::io::logging::{Label, client_log};
 use crate::security::tls::contents::Contents;
-use crate::security::tls::custom_verifiers::{AcceptedNames, PinnedVerifier, RelaxedNameVerifier};
+use crate::security::tls::custom_verifiers::{AcceptedNames, PinnedVerifier, Trusted};
 use crate::security::tls::failure::is_before_version_3;
 use crate::security::tls::keystore;
 use crate::security::tls::pem::PemKind;
@@ -224,13 +224,13 @@ fn verifier(
         let fingerprints = fingerprints.clone();
         return Ok(Arc::new(PinnedVerifier { fingerprints, provider: provider.clone() }));
     }
-    let roots = Arc::new(trusted_roots(settings)?);
-    // Accept a common name only from private CAs without name constraints. A public CA does not
-    // verify the common name, and rustls does not apply name constraints to it.
+    let (roots, certificates) = trusted_roots(settings)?;
+    // A public CA does not verify a common name, and rustls applies no name constraints to a common
+    // name.
     let takes_common_name = settings.takes_common_name
         && !matches!(settings.trust, Trust::System)
         && roots.roots.iter().all(|ca| ca.name_constraints.is_none());
-    let mut builder = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
+    let mut builder = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
     if let Some(file) = &settings.crl_file {
         builder = builder.with_crls(Contents::open(file)?.pem()?.all(PemKind::RevocationList)?);
     }
@@ -238,16 +238,19 @@ fn verifier(
         Some(file) => format!("{}: {error}", file.display()),
         None => error.to_string(),
     })?;
-    Ok(match settings.verify {
-        Verify::CaOnly => Arc::new(RelaxedNameVerifier(verifier, AcceptedNames::Any)),
-        Verify::Full if takes_common_name => {
-            Arc::new(RelaxedNameVerifier(verifier, AcceptedNames::Common))
-        }
-        Verify::Full | Verify::Pinned(_) => verifier,
-    })
+    let names = match settings.verify {
+        Verify::CaOnly => AcceptedNames::Any,
+        Verify::Full if takes_common_name => AcceptedNames::Common,
+        Verify::Full | Verify::Pinned(_) => AcceptedNames::Alternative,
+    };
+    // rustls consults a revocation list only for a certificate whose issuer it has verified.
+    let accepts_given = !matches!(settings.trust, Trust::System) && settings.crl_file.is_none();
+    let given = if accepts_given { certificates } else { Vec::new() };
+    Ok(Arc::new(Trusted { rustls: verifier, given, names }))
 }
 
-fn trusted_roots(settings: &Tls) -> Result<RootCertStore, String> {
+/// Returns the trusted CAs, and their certificates.
+fn trusted_roots(settings: &Tls) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), String> {
     let trust = &settings.trust;
     let authorities = |file: Contents| file.authorities(settings).map(|all| (all, file.name));
     let (certificates, origin) = match trust {
@@ -265,13 +268,13 @@ fn trusted_roots(settings: &Tls) -> Result<RootCertStore, String> {
         }
     };
     let mut roots = RootCertStore::empty();
-    let (added, ignored) = roots.add_parsable_certificates(certificates);
+    let (added, ignored) = roots.add_parsable_certificates(certificates.iter().cloned());
     // The system's list may contain certificates that rustls cannot use. The user's certificates
     // must all be usable.
     if added == 0 || ignored > 0 && !matches!(trust, Trust::System) {
         return Err(format!("{origin}: {ignored} of {} CAs cannot be used", added + ignored));
     }
-    Ok(roots)
+    Ok((roots, certificates))
 }
 
 /// Reads the client's certificates and keys. At least one key must be usable.

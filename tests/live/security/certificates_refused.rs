@@ -88,13 +88,14 @@ fn certificates_without_a_name_or_a_ca_are_told_apart_and_can_be_pinned() {
     let openssl = "the server's certificate is that of a CA, as `openssl req -x509` makes it";
     for (identity, ca, expected) in [
         (&all.server_common_name, &all.ca, Some(java)),
-        (&all.server_self_signed, &all.server_self_signed.certificate, Some(openssl)),
+        (&all.server_self_signed, &all.ca, Some(openssl)),
+        (&all.server_self_signed, &all.server_self_signed.certificate, None),
         (keytool_certificate(), &keytool_certificate().certificate, None),
     ] {
         let server = Server::with(&Options::new().tls().identity(identity));
         let trusted = builder(&server).tls(Tls::new().ca_file(ca));
         match expected {
-            None => drop(trusted.connect().expect("by keytool")),
+            None => drop(trusted.connect().expect("it is trusted itself")),
             Some(expected) => {
                 let error = refused(trusted);
                 let (failure, why) = reason(&error);
