@@ -167,11 +167,13 @@ fn describe_typo(chroot: &str, hosts: &[Host]) -> Option<String> {
         // `/build #7` is a node's name, not a comment.
         before.ends_with(char::is_whitespace) && !after.chars().nth(1).is_some_and(char::is_numeric)
     });
+    let further_host =
+        parts.find(|part| is_host(part, chroot, first, hosts)).or_else(|| listed_name(chroot));
     if let Some(option) = find_option(chroot) {
         Some(format!("the connect string takes no options, but `{option}` follows the chroot"))
     } else if has_comment {
         Some("a comment follows the chroot".into())
-    } else if let Some(host) = parts.find(|part| is_host(part, chroot, first, hosts)) {
+    } else if let Some(host) = further_host {
         Some(format!(
             "the chroot must follow the last host, but `{}` comes after it: \
              write `host1:2181,host2:2181/app`",
@@ -209,8 +211,20 @@ fn is_host(part: &str, chroot: &str, first: &str, hosts: &[Host]) -> bool {
         || hosts.iter().any(|listed| look_like_one_ensemble(&listed.name, host))
 }
 
-/// Whether two host names seem to belong to one ensemble: they differ only in their digits, only
-/// after the last hyphen, or only before the first dot.
+/// Finds a host name that continues a list, as in `/app, backup`. Without the space, the text is an
+/// ordinary name of a node, such as `/eu,us`. So is a number, as in `/May 5, 2024`.
+fn listed_name(chroot: &str) -> Option<&str> {
+    let entries = chroot.split([',', ';']).skip(1);
+    entries.filter(|entry| entry.starts_with(char::is_whitespace)).map(str::trim).find(|entry| {
+        let (host, _path) = entry.split_once('/').unwrap_or((entry, ""));
+        parse_host(host).is_ok_and(|Host { name, .. }| {
+            name.contains(|c: char| c.is_ascii_alphabetic()) && !never_resolves(&name)
+        })
+    })
+}
+
+/// Whether two host names seem to belong to one ensemble: they differ only in their numbers, in the
+/// part after the last hyphen, or in the part before the domain.
 fn look_like_one_ensemble(listed: &str, other: &str) -> bool {
     let unnumbered = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
     let stems = listed.rsplit_once('-').zip(other.rsplit_once('-'));

@@ -122,6 +122,10 @@ fn typo_after_the_chroot_is_refused_with_its_cause_and_the_override() {
         ("/app,zk2.example.com,zk3.example.com", "`zk2.example.com` comes after it"),
         ("/app,other.example.com", "comes after it"),
         ("/app,10.0.0.2", "comes after it"),
+        ("/app, backup", "`backup` comes after it"),
+        ("/app , backup, spare", "`backup` comes after it"),
+        ("/app, backup:80/other", "`backup:80/other` comes after it"),
+        ("/app; backup.example.org", "`backup.example.org` comes after it"),
         ("/app zk2:2181/app", "`zk2:2181/app` comes after it"),
         ("/app;zk2:2181/app", "`zk2:2181/app` comes after it"),
         ("/app\"", "quote"),
@@ -157,6 +161,9 @@ fn chroot_with_an_unusual_character_is_no_typo() {
         "/logs 2024-01-01T12:30",
         "/shard a:1",
         "/eu,us/app",
+        "/May 5, 2024",
+        "/CN=app, OU=east",
+        "/red, green and blue",
     ] {
         assert_eq!(ConnectString::parse(&format!("zk1{chroot}")).expect(chroot).chroot, chroot);
     }
