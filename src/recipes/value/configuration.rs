@@ -8,7 +8,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::Client;
+use crate::client::call::wait::Signal;
 use crate::error::{At, Error, RecipeError, Result};
+use crate::io::handoff::waiters::Waiters;
 use crate::io::logging::{Label, client_log};
 use crate::proto::code::Code;
 use crate::recipes::common::freshness::Freshness;
@@ -141,8 +143,10 @@ impl<T: Send + Sync + 'static> Configuration<T> {
 
     /// Like [`open`](Self::open), but starts with `default` if the node has no good value or no
     /// server can be reached; [`problem`](Self::problem) returns the reason. The node's value
-    /// replaces the default as soon as it can be read. Does not wait if the client is not
-    /// connected.
+    /// replaces the default as soon as it can be read.
+    ///
+    /// Waits for the first read only while the client is connected. If the network has just fallen
+    /// silent, that lasts until the client gives up the connection, at most for the call timeout.
     ///
     /// # Errors
     /// [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth).
@@ -346,12 +350,35 @@ enum FirstRead {
 
 /// Reads the node without a callback, because the calling thread may be the event thread.
 fn read_first(watch: &DataWatch, client: &Client, may_start_unread: bool) -> Result<FirstRead> {
-    if may_start_unread && !client.state().is_connected() {
+    if !may_start_unread {
+        return watch.recv().map(FirstRead::Done);
+    }
+    let disconnect = Disconnect(client);
+    if disconnect.is_set() {
         return Ok(FirstRead::Unreachable);
     }
-    match watch.recv() {
-        Err(error) if may_start_unread && error.is_transient() => Ok(FirstRead::Unreachable),
+    let target = &watch.0.target;
+    let read = target
+        .run(target.deadline(), "open", |call| watch.0.recv_in(&call.interrupted_by(&disconnect)));
+    match read {
+        // Nobody else has the watch, so only the disconnect cancels the read.
+        Err(error) if error.recipe() == Some(&RecipeError::Cancelled) || error.is_transient() => {
+            Ok(FirstRead::Unreachable)
+        }
         node => node.map(FirstRead::Done),
+    }
+}
+
+/// Is set while the client is not connected.
+struct Disconnect<'a>(&'a Client);
+
+impl Signal for Disconnect<'_> {
+    fn is_set(&self) -> bool {
+        !self.0.state().is_connected()
+    }
+
+    fn waiters(&self) -> &Waiters {
+        &self.0.shared().waiters
     }
 }
 

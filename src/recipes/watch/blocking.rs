@@ -64,16 +64,19 @@ impl<S: WatchedPart> BlockingWatch<S> {
 
     /// Waits until the state differs from the one returned last.
     pub(crate) fn recv(&self, deadline: Deadline) -> Result<Option<S::State>> {
-        self.target.run(deadline, ("recv", "a change"), |call| {
-            self.last_read.with_exclusive(call, |last_read| {
-                loop {
-                    last_read.await_change(call)?;
-                    let (state, mark) = self.read(last_read, call)?;
-                    if self.note_delivered(last_read, mark) {
-                        return Ok(state);
-                    }
+        self.target.run(deadline, ("recv", "a change"), |call| self.recv_in(call))
+    }
+
+    /// Like [`recv`](Self::recv), as a part of `call`.
+    pub(crate) fn recv_in(&self, call: &Call<'_>) -> Result<Option<S::State>> {
+        self.last_read.with_exclusive(call, |last_read| {
+            loop {
+                last_read.await_change(call)?;
+                let (state, mark) = self.read(last_read, call)?;
+                if self.note_delivered(last_read, mark) {
+                    return Ok(state);
                 }
-            })
+            }
         })
     }
 

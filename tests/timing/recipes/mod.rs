@@ -1,6 +1,7 @@
 //! The time limits of the recipes, on the embedded server.
 
 mod deadlines;
+mod defaults;
 mod env;
 mod events;
 mod leases;
