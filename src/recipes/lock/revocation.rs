@@ -11,20 +11,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use crate::client::call::Call;
 use crate::client::call::wait::Signal;
 use crate::client::deletion::DeletedFlag;
 use crate::client::op;
 use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
-use crate::client::watch::queue::WatchQueue;
-use crate::client::watch::{ArmedWatch, Watch};
+use crate::client::task::request::WatchRequest;
+use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
+use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::handoff::waiters::Waiters;
+use crate::proto::stat::Stat;
 use crate::recipes::common::held_node::HeldNode;
 
 /// The data of a node whose owner is asked to release the lock.
@@ -35,6 +34,10 @@ pub(crate) const REVOKE: &[u8] = b"__REVOKE__";
 ///
 /// This is only a request. The holder decides whether to release the lock, and a holder that does
 /// not listen keeps it.
+///
+/// The guard's `should_stop` reports the request too, one round trip after the server's
+/// notification. For that, the client's [shared thread](crate::recipes#the-shared-thread) watches
+/// the holder's node, and reads it every 20 s, until the guard is dropped.
 pub struct Revocation {
     session: Session,
     /// The path of the holder's node.
@@ -54,7 +57,7 @@ impl Revocation {
         let call = session.new_call("revocation", path).retry_until_deadline();
         let (watch, is_requested) =
             call.run(|call| read_revocation_request(session, path, &node_deleted, call))?;
-        held.set_stop_signal(Arc::new(RevokeSignal::new(session, path, is_requested)));
+        held.set_stop_signal(Arc::new(RevokeSignal::start(session, path, is_requested)?));
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
@@ -92,7 +95,7 @@ impl Revocation {
         session.new_call(op, &path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
             while !self.is_requested {
                 let has_read = self.wait_and_read(until, &call.interrupted_by(&session));
-                // Report a lost lock here, even if no server answers.
+                // The caller learns of a loss here, even if no server replies.
                 if session.loss().is_some() {
                     return Err(call.error(RecipeError::NotHeld));
                 }
@@ -150,85 +153,99 @@ fn read_revocation_request(
     }
 }
 
-/// Makes a guard's `should_stop` report a revocation request. The signal reads the node in the
-/// background, and only while the holder polls or waits.
+/// Reports the request to a guard's `should_stop`. A task reads the node, so that a holder which
+/// asks rarely gets a current answer.
 struct RevokeSignal {
-    background: Background,
-    path: String,
-    events: WatchQueue,
-    /// The watch, and when to read the node again without an event.
-    watch_and_schedule: Mutex<(Option<ArmedWatch>, Reread)>,
-    flags: Arc<RevokeFlags>,
+    flag: Arc<RevokeFlag>,
+    /// Dropping it ends the task.
+    _task: TaskHandle,
 }
 
-/// The results of the background reads, which the IO thread sets.
-struct RevokeFlags {
+/// Whether the task has found the request.
+struct RevokeFlag {
     is_requested: AtomicBool,
-    /// Whether the node has not been read yet, or the last read has failed.
-    needs_read: AtomicBool,
+    waiters: Waiters,
 }
 
 impl RevokeSignal {
-    fn new(session: &Session, path: &str, is_requested: bool) -> Self {
-        Self {
-            background: Background::of(session),
-            path: path.to_owned(),
-            events: WatchQueue::new(),
-            watch_and_schedule: Mutex::new((
-                None,
-                session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect),
-            )),
-            flags: Arc::new(RevokeFlags {
-                is_requested: is_requested.into(),
-                needs_read: true.into(),
-            }),
-        }
-    }
-
-    fn read(&self) -> Option<ArmedWatch> {
-        let flags = self.flags.clone();
-        let events = self.events.events().clone();
-        let background = self.background.clone();
-        let path = self.path.clone();
-        let read = op::GetData::new(self.path.clone()).watcher(self.events.watcher());
-        let report = move |flag: &AtomicBool| {
-            flag.store(true, Ordering::SeqCst);
-            events.waiters().wake_all();
+    fn start(session: &Session, path: &str, is_requested: bool) -> Result<Self> {
+        let path = Arc::<str>::from(path);
+        let flag =
+            Arc::new(RevokeFlag { is_requested: is_requested.into(), waiters: Waiters::default() });
+        let task = RevokeTask {
+            path: path.clone(),
+            flag: flag.clone(),
+            request: WatchRequest::default(),
+            watch: None,
+            reread: None,
         };
-        self.background.watch(read, move |read| match read {
-            Ok((data, _)) if data == REVOKE => report(&flags.is_requested),
-            // `Background` does not retry a read with a watch, but it retries `exists`. The reply
-            // to `exists` shows that a server is available for the next read.
-            Err(error) if error.is_transient() => {
-                background.exists(path, move |_, _| report(&flags.needs_read));
-            }
-            _ => {}
-        })
+        Ok(Self { flag, _task: TaskHandle::start(session, "revocation", &path, task)? })
     }
 }
 
 impl Signal for RevokeSignal {
     fn is_set(&self) -> bool {
-        self.flags.is_requested.load(Ordering::SeqCst)
-    }
-
-    fn refresh(&self) -> Deadline {
-        if self.is_set() {
-            return Deadline::NEVER;
-        }
-        let scope = self.background.scope();
-        let (watch, reread) = &mut *self.watch_and_schedule.lock();
-        let has_event = std::iter::from_fn(|| self.events.try_recv()).count() > 0;
-        let needs_read = self.flags.needs_read.swap(false, Ordering::SeqCst);
-        if needs_read || scope.reread_reason(reread, has_event).is_some() {
-            *reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
-            *watch = self.read();
-        }
-        reread.deadline()
+        self.flag.is_requested.load(Ordering::SeqCst)
     }
 
     fn waiters(&self) -> &Waiters {
-        self.events.events().waiters()
+        &self.flag.waiters
+    }
+}
+
+/// Follows the holder's node until it contains the request.
+struct RevokeTask {
+    path: Arc<str>,
+    flag: Arc<RevokeFlag>,
+    request: WatchRequest<(Vec<u8>, Stat)>,
+    /// The watch of the last read, unless that read has failed.
+    watch: Option<Watch>,
+    /// When to read the node again without an event. `None` while a read is due.
+    reread: Option<Reread>,
+}
+
+impl Task for RevokeTask {
+    fn run(&mut self, turn: &mut Turn<'_>) -> Result<Deadline> {
+        loop {
+            match self.read_when_due(turn) {
+                Ok(()) => {}
+                Err(Suspend::Wait(until)) => return Ok(until),
+                Err(Suspend::Failed(error)) => return Err(error),
+            }
+        }
+    }
+
+    // The guard itself reports the end of its session.
+    fn end(&mut self, _: Option<Error>) {}
+}
+
+impl RevokeTask {
+    /// Succeeds after each read. Fails when the holder's session has ended.
+    fn read_when_due(&mut self, turn: &mut Turn<'_>) -> Polled<()> {
+        let session = turn.session()?;
+        if self.flag.is_requested.load(Ordering::SeqCst) {
+            return Err(Suspend::Wait(Deadline::NEVER));
+        }
+        if let Some(reread) = &self.reread {
+            let has_event = self.watch.as_ref().is_some_and(Watch::has_news);
+            if session.scope().reread_reason(reread, has_event).is_none() {
+                return Err(Suspend::Wait(reread.deadline()));
+            }
+        }
+        self.reread = None;
+        let read = |watcher| op::GetData::new(&*self.path).watcher(watcher);
+        self.watch = match self.request.watch(turn, &session, read)? {
+            Ok(((data, _), _)) if data == REVOKE => {
+                self.flag.is_requested.store(true, Ordering::SeqCst);
+                self.flag.waiters.wake_all();
+                None
+            }
+            Ok((_, watch)) => Some(watch),
+            // The node may become readable again, or return with a restore.
+            Err(_) => None,
+        };
+        self.reread = Some(session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect));
+        Ok(())
     }
 }
 

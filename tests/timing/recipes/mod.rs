@@ -11,6 +11,7 @@ mod queues;
 mod refusals;
 mod restores;
 mod retries;
+mod revocations;
 mod round_trips;
 mod silence;
 mod values;
