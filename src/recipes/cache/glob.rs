@@ -80,8 +80,9 @@ use crate::recipes::common::waitable::Waitable;
 ///   changes, and writes in between, are found late, as in a [`Cache`](super::Cache). They are
 ///   reported once, to one caller, and not in the order of transactions. A `Glob` that is opened
 ///   later cannot report them, so after a change of ACLs, start the new `Glob` from the zxid 0.
-/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply), like a
-///   `Cache`. Waits then return that error. A new `Glob` can continue from your `zxid`.
+/// * To report changes while the reply for one node exceeds
+///   [`max_reply`](crate::ClientBuilder::max_reply). Like a `Cache`, a `Glob` then logs a warning,
+///   is not fresh, and continues when the node has shrunk.
 /// * To report deletions correctly if the client accepts
 ///   [read-only](crate::ClientBuilder::read_only) servers. Such a server may lack a node that
 ///   another server had, which is reported as a deletion.
@@ -108,6 +109,7 @@ impl Glob {
     /// * [`Error::Invalid`] if `pattern` is not a legal path, or has a `**` next to other
     ///   characters.
     /// * [`Error::Timeout`] if not everything could be read in time.
+    /// * [`Error::TooLarge`] if a reply exceeds [`max_reply`](crate::ClientBuilder::max_reply).
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node before the first
     ///   wildcard, [`Error::Closed`].
     pub fn open(client: &Client, pattern: &str) -> Result<Self> {

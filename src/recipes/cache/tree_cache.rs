@@ -60,9 +60,10 @@ use crate::recipes::watch::snapshot::NodeData;
 ///   per node if that is longer. Until then the cache still counts as fresh.
 /// * That the child count and child version in a node's [`Stat`](crate::Stat) are current: they are
 ///   as old as the last read of the node's data.
-/// * To continue after a reply that exceeds [`max_reply`](crate::ClientBuilder::max_reply). The
-///   cache logs a warning and keeps its old nodes; [`wait_fresh`](Self::wait_fresh) returns the
-///   error. Open a new cache when the list of children has shrunk, or raise the limit.
+/// * To follow any node while the data or the list of children of one node exceeds
+///   [`max_reply`](crate::ClientBuilder::max_reply). The cache logs a warning, keeps its old nodes,
+///   and is not fresh. It tries again with a backoff from 1 s to 30 s, and so recovers when the node
+///   has shrunk.
 ///
 /// # Cost
 /// Filling the cache costs one read for each node and one for each list of children, in batches of
@@ -94,6 +95,7 @@ impl Cache {
     ///
     /// # Errors
     /// * [`Error::Timeout`] if not everything could be read in time.
+    /// * [`Error::TooLarge`] if a reply exceeds [`max_reply`](crate::ClientBuilder::max_reply).
     /// * [`Error::Invalid`] if `path` is not a legal path.
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node,
     ///   [`Error::Closed`].
@@ -184,16 +186,24 @@ impl Cache {
     ///
     /// # Errors
     /// * [`Error::Timeout`], also while a [started](Self::start) cache may not read its root.
+    /// * [`Error::TooLarge`] instead of `Timeout`, if a reply above
+    ///   [`max_reply`](crate::ClientBuilder::max_reply) is the cause. The cache continues to try.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): the cache has ended.
     pub fn wait_fresh(&self, timeout: Duration) -> Result<()> {
         self.target.run(Deadline::after(timeout), "wait_fresh", |call| {
             let client = &self.target.client;
-            call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
+            let waited = call.wait_until(&[&self.tree.waiters, &client.shared().waiters], || {
                 self.tree.lock().find_or_end(call, |tree| {
                     if is_current(client, || tree.fresh_connection()) { Some(()) } else { None }
                 })
-            })?
+            });
+            match waited {
+                Err(timeout @ Error::Timeout { .. }) if client.state().is_connected() => {
+                    Err(self.tree.lock().large_reply.clone().unwrap_or(timeout))
+                }
+                waited => waited?,
+            }
         })
     }
 

@@ -4,6 +4,7 @@ mod deadlines;
 mod defaults;
 mod env;
 mod events;
+mod large_replies;
 mod leases;
 mod locks;
 mod members;

@@ -87,6 +87,7 @@ impl Follower {
             match &self.state {
                 FollowState::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
+                    sync.forget_large_reply();
                     sync.tree
                         .change(|tree| tree.watch_events = Some(self.watches.events().clone()));
                     self.reread = self.watches.schedule_reread(sync);

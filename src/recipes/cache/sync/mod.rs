@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::op::{self, WatchMode};
-use crate::client::rules::reread::UNREADABLE_POLL_INTERVAL;
+use crate::client::rules::reread::{UNREADABLE_BACKOFF, UNREADABLE_POLL_INTERVAL};
 use crate::client::session::Session;
 use crate::client::task::request::{TaskRequest, WatchRequest};
 use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
@@ -63,6 +63,8 @@ pub(crate) struct TreeSync {
     /// The highest zxid in the stats that this session has read.
     seen_zxid: Cell<i64>,
     root_access: Cell<RootAccess>,
+    /// The last backoff after a reply above `max_reply`. Zero once every node was read again.
+    large_reply_backoff: Cell<Duration>,
     unreadable: RefCell<UnreadableNodes>,
 }
 
@@ -70,6 +72,7 @@ pub(crate) struct TreeSync {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RootAccess {
     /// A call waits for the first read of the tree. A refusal ends the task, and fails that call.
+    /// So does a reply above `max_reply`.
     Awaited,
     /// A refusal is logged, and the task tries again.
     Granted,
@@ -171,8 +174,9 @@ impl SyncTask {
 }
 
 impl TreeSync {
-    /// Starts the task, which fills `tree`. The task ends when the returned value is dropped. If
-    /// `is_awaited` is true, a `NoAuth` for the root also ends it, until the tree is filled.
+    /// Starts the task, which fills `tree`. It ends when the returned value is dropped. If it
+    /// `is_awaited`, it also ends if the root is refused, or a reply is too large, before
+    /// everything was read.
     pub(crate) fn start(
         client: &Client,
         root: &Arc<str>,
@@ -191,6 +195,7 @@ impl TreeSync {
             } else {
                 RootAccess::Granted
             }),
+            large_reply_backoff: Cell::new(Duration::ZERO),
             unreadable: RefCell::default(),
         };
         let task = SyncTask { sync, phase: SyncPhase::Idle(Deadline::after(Duration::ZERO)) };
@@ -204,16 +209,42 @@ impl TreeSync {
         if self.client.scope().survives_expiry(&error) {
             return Ok(Duration::ZERO);
         }
-        // Keep trying after `NoAuth`: the ACL may be corrected, and nobody else would restart the
-        // task.
-        if error.code() != Some(Code::NoAuth) || self.root_access.get() == RootAccess::Awaited {
+        if self.root_access.get() == RootAccess::Awaited {
             return Err(error);
         }
+        // Keep trying: the node may shrink, the ACL may be corrected, and nobody else would restart
+        // the task.
+        if matches!(error, Error::TooLarge { .. }) {
+            return Ok(self.delay_after_large_reply(error));
+        }
+        if error.code() != Some(Code::NoAuth) {
+            return Err(error);
+        }
+        self.forget_large_reply();
         if self.root_access.replace(RootAccess::Refused) == RootAccess::Granted {
             let Self { client, root, .. } = self;
             client_log!(Warn, client.label(), "the cache of {root} gets no updates now: {error}");
         }
         Ok(UNREADABLE_POLL_INTERVAL)
+    }
+
+    /// The delay grows, because each attempt reads the tree again, and the large reply too.
+    fn delay_after_large_reply(&self, error: Error) -> Duration {
+        let Self { client, root, .. } = self;
+        let last_delay = self.large_reply_backoff.get();
+        if last_delay.is_zero() {
+            client_log!(Warn, client.label(), "the cache of {root} gets no updates now: {error}");
+        }
+        self.tree.change(|tree| tree.large_reply = Some(error));
+        let delay = UNREADABLE_BACKOFF.after(last_delay);
+        self.large_reply_backoff.set(delay);
+        delay
+    }
+
+    /// Notes that the last attempt to read every node has met no reply above `max_reply`.
+    fn forget_large_reply(&self) {
+        self.large_reply_backoff.set(Duration::ZERO);
+        self.tree.change(|tree| tree.large_reply = None);
     }
 
     /// Whether the node is to be read.

@@ -63,6 +63,8 @@ pub(crate) struct Tree {
     pub(crate) is_filled: bool,
     /// Whether every event taken from the queue is processed, which means that its node was read.
     pub(crate) is_fresh: bool,
+    /// The error of a reply above `max_reply`, while that keeps the tree from being read.
+    pub(crate) large_reply: Option<Error>,
     /// The queue of the watch events.
     pub(crate) watch_events: Option<WatchEvents>,
     /// The number of the connection on which the tree was last fresh. After a reconnect, the tree
