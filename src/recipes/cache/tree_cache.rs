@@ -247,15 +247,16 @@ impl Cache {
     #[must_use = "`snapshot` returns the nodes alone"]
     pub fn subscribe_with_snapshot(&self) -> (Vec<(Arc<str>, Arc<NodeData>)>, CacheEvents) {
         let (listener, events) = unbounded();
+        let id = self.target.client.shared().next_id();
         // Subscribe and copy under one lock, so that each change is either in the snapshot or in
         // the events.
         let mut tree = self.tree.lock();
         if tree.end_error.is_none() {
-            tree.listeners.push(listener);
+            tree.listeners.insert(id, listener);
         }
         let target = self.target.clone();
         let nodes = tree.snapshot();
-        (nodes, CacheEvents { target, tree: self.tree.clone(), events })
+        (nodes, CacheEvents { id, target, tree: self.tree.clone(), events })
     }
 
     /// Ends all current waits on this cache, its clones and their events.
@@ -267,6 +268,7 @@ impl Cache {
 /// A queue of the changes of a [`Cache`], returned by [`Cache::subscribe`]. It ends when the last
 /// handle of the cache is dropped.
 pub struct CacheEvents {
+    id: u64,
     target: Target,
     tree: Arc<Waitable<Tree>>,
     events: Receiver<CacheEvent>,
@@ -322,6 +324,15 @@ impl CacheEvents {
     /// Like [`find`](Self::find), but does not wait.
     pub(crate) fn try_find<T>(&self, next: impl Fn() -> Option<T>) -> Result<Option<T>> {
         self.tree.try_find(&self.target, "try_recv", |_| next())
+    }
+}
+
+impl Drop for CacheEvents {
+    fn drop(&mut self) {
+        // In a forked child, another thread may have held the tree's lock during the fork.
+        if !self.target.client.shared().is_forked() {
+            self.tree.lock().listeners.remove(&self.id);
+        }
     }
 }
 

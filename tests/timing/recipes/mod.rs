@@ -15,5 +15,6 @@ mod retries;
 mod revocations;
 mod round_trips;
 mod silence;
+mod subscriptions;
 mod values;
 mod waits;

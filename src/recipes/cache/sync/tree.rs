@@ -1,6 +1,6 @@
 //! The part of the tree that is kept in memory, shared by the task that reads it and the handles.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crossbeam_channel::Sender;
@@ -67,10 +67,11 @@ pub(crate) struct Tree {
     pub(crate) large_reply: Option<Error>,
     /// The queue of the watch events.
     pub(crate) watch_events: Option<WatchEvents>,
-    /// The number of the connection on which the tree was last fresh. After a reconnect, the tree
-    /// has to be compared with the server again.
+    /// The last connection whose events were read. After a later connection, the tree has to be
+    /// compared again.
     pub(crate) last_fresh_connection: u64,
-    pub(crate) listeners: Vec<Sender<CacheEvent>>,
+    /// The queues of the subscriptions, by their ids. A subscription removes its own queue.
+    pub(crate) listeners: BTreeMap<u64, Sender<CacheEvent>>,
     /// Why there are no more updates.
     pub(crate) end_error: Option<Error>,
     /// For a `Glob`, which reports changes in the order of their transactions.
@@ -108,8 +109,10 @@ impl Tree {
         }
     }
 
-    fn notify_listeners(&mut self, event: &CacheEvent) {
-        self.listeners.retain(|listener| listener.send(event.clone()).is_ok());
+    fn notify_listeners(&self, event: &CacheEvent) {
+        for listener in self.listeners.values() {
+            let _ = listener.send(event.clone());
+        }
     }
 
     /// Whether the stored data of a node has the version that `stat` describes.
