@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crossbeam_channel::Sender;
+
 use crate::backoff::{Backoff, jittered};
 use crate::client::call::read::{Existence, Read};
 use crate::client::call::submit::{Admission, decoding_callback};
@@ -25,13 +27,18 @@ use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::ArmedWatch;
 use crate::client::{Client, Scope};
 use crate::error::{Applied, Error, Result};
+use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
-use crate::io::handoff::event::Event;
+use crate::io::handoff::event::{Callback, Event};
+use crate::io::handoff::primitives::Instant;
+use crate::io::handoff::slot::Slot;
+use crate::io::shared::Shared;
 use crate::path;
 use crate::proto::buffer::Buffer;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::session::Outcome;
 
 /// The parts of a client that background requests need.
 #[derive(Clone, Debug)]
@@ -238,24 +245,27 @@ impl Background {
     }
 
     /// Sends a read once, after `delay`, and calls `done` on the event thread. The read has no
-    /// deadline. Dropping the returned value removes the read's watch. If the read fails, drop that
-    /// value.
+    /// deadline, so its owner has to [withdraw](SubmittedRead::withdraw) it when it stops. Dropping
+    /// the returned watch removes it. Drop it if the read fails.
     pub(crate) fn submit_with<O: Operation>(
         client: &Client,
         delay: Duration,
         mut op: O,
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
-    ) -> Result<Option<ArmedWatch>> {
+    ) -> Result<(SubmittedRead, Option<ArmedWatch>)> {
         client.check_fork(O::NAME, op.path())?;
         let scope = client.scope();
         let mut frame = Buffer::default();
         let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
         let epoch = scope.check_session(O::NAME, op.path())?;
         let run = decoding_callback::<O>(scope.clone(), op.path(), decode_state, done);
-        let token = Completion::callback(run, None, scope.shared.events.clone());
+        let events = scope.shared.events.clone();
+        let slot = Slot::with_callback(Box::new(ReadCallback { run, events }));
+        let token = Completion::slot(&slot);
         let armed = scope.queue(frame, 1, encoded, token, epoch, Admission::Background(delay));
         let armed = armed.map_err(|_| scope.ended_error(O::NAME, op.path()))?;
-        Ok(armed.map(|(path, id)| ArmedWatch::new(path, id, scope.shared.clone())))
+        let armed = armed.map(|(path, id)| ArmedWatch::new(path, id, scope.shared.clone()));
+        Ok((SubmittedRead(slot), armed))
     }
 
     /// Counts a request that was abandoned after it was sent. Requests are answered in order, so
@@ -374,6 +384,46 @@ impl Background {
     /// Logs a warning on the event thread.
     fn warn(&self, line: String) {
         let _ = self.scope.shared.events.send(Event::Warn(line));
+    }
+}
+
+/// A read of [`Background::submit_with`].
+pub(crate) struct SubmittedRead(Slot);
+
+impl SubmittedRead {
+    /// Whether the read has its reply, or has failed.
+    pub(crate) fn is_done(&self) -> bool {
+        self.0.is_done()
+    }
+
+    /// Takes the read back unless it was sent. Its callback is then dropped without a call.
+    pub(crate) fn withdraw(self, shared: &Shared) {
+        // In a forked child, the IO thread may have held the slot's lock during the fork.
+        if !shared.is_forked() && self.0.abandon_unsent() {
+            self.0.cancel_delivery();
+            // If the IO thread has ended, it no longer has the request.
+            let _ = shared.command(Command::Abandoned);
+        }
+    }
+}
+
+/// The callback of a [`SubmittedRead`]. It runs on the event thread, and has no deadline.
+struct ReadCallback<F> {
+    run: F,
+    events: Sender<Event>,
+}
+
+impl<F: FnOnce(Outcome) + Send> Callback for ReadCallback<F> {
+    fn deadline(&self) -> Option<Instant> {
+        None
+    }
+
+    fn events(&self) -> Option<&Sender<Event>> {
+        Some(&self.events)
+    }
+
+    fn run(self: Box<Self>, outcome: Outcome) {
+        (self.run)(outcome);
     }
 }
 

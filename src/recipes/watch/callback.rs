@@ -10,7 +10,7 @@
 //!
 //! Everything runs on the event thread and never waits, so a callback costs no thread. Each step
 //! sends a request and returns; the reply, or the event, starts the next step. A request waits
-//! while there is no connection.
+//! while there is no connection, until the watch is stopped.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::client::rules::reread::{
     Reread, SessionConnection, UNREADABLE_BACKOFF, WatchCoverage, tolerate_refused_sync,
 };
 use crate::client::rules::retry::RetryPacer;
-use crate::client::task::background::Background;
+use crate::client::task::background::{Background, SubmittedRead};
 use crate::client::watch::states::StateListener;
 use crate::client::watch::{ArmedWatch, Watcher};
 use crate::error::{Error, Result};
@@ -65,6 +65,8 @@ struct CallbackState<S: WatchedPart> {
     state_listener: Option<StateListener>,
     /// Whether the request that sets the watch, or the `sync` before it, is in flight.
     is_reading: bool,
+    /// The requests without a reply.
+    requests: Vec<SubmittedRead>,
     pacer: RetryPacer,
     /// The backoff before the next read, while the node is unreadable. Otherwise zero.
     unreadable_backoff: Duration,
@@ -108,6 +110,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
                 server_watch: None,
                 state_listener: None,
                 is_reading: true,
+                requests: Vec::new(),
                 pacer: RetryPacer::default(),
                 unreadable_backoff: Duration::ZERO,
                 last_delivery: None,
@@ -146,8 +149,12 @@ impl<S: WatchedPart> CallbackWatch<S> {
         // While the read is in flight, its watch cannot be removed yet. `note_reply` removes it.
         let server_watch = if inner.is_reading { None } else { inner.server_watch.take() };
         let to_drop = (server_watch, inner.callback.take(), inner.state_listener.take());
+        let requests = std::mem::take(&mut inner.requests);
         // Release the lock first, because dropping the caller's callback may run any code.
         drop(inner);
+        for request in requests {
+            request.withdraw(self.client.shared());
+        }
         drop(to_drop);
     }
 
@@ -198,7 +205,7 @@ impl<S: WatchedPart> CallbackWatch<S> {
             }
         };
         // Fails only if the client or the session has ended, which the watch reports too.
-        let _ = Background::submit_with(&self.client, Duration::ZERO, exists, compare);
+        let _ = self.send(&mut self.inner.lock(), Duration::ZERO, exists, compare);
     }
 
     /// Whether the node differs from what was delivered.
@@ -255,8 +262,28 @@ impl<S: WatchedPart> CallbackWatch<S> {
         let mut inner = self.inner.lock();
         inner.is_reading = true;
         let delay = self.next_delay(&mut inner);
-        drop(inner);
-        Background::submit_with(&self.client, delay, sync, on_reply).map(drop)
+        self.send(&mut inner, delay, sync, on_reply).map(drop)
+    }
+
+    /// Submits a request that [`stop`](Self::stop) can withdraw. Does nothing after a stop.
+    fn send<O: Operation>(
+        self: &Arc<Self>,
+        inner: &mut CallbackState<S>,
+        delay: Duration,
+        op: O,
+        done: impl FnOnce(Result<O::Reply>) + Send + 'static,
+    ) -> Result<Option<ArmedWatch>> {
+        if self.is_stopped() {
+            return Ok(None);
+        }
+        let watch = self.clone();
+        let (request, server_watch) =
+            Background::submit_with(&self.client, delay, op, move |reply| {
+                watch.inner.lock().requests.retain(|request| !request.is_done());
+                done(reply);
+            })?;
+        inner.requests.push(request);
+        Ok(server_watch)
     }
 
     /// Returns the delay before the request that is about to be sent.
@@ -277,17 +304,14 @@ impl<S: WatchedPart> CallbackWatch<S> {
     /// Submits a read with a watch. Holds the lock until the watch is stored, so that the event
     /// thread finds the watch when it handles the reply.
     fn submit<O: Operation>(
-        &self,
+        self: &Arc<Self>,
         read: O,
         done: impl FnOnce(Result<O::Reply>) + Send + 'static,
     ) -> Result<()> {
         let mut inner = self.inner.lock();
-        if self.is_stopped() {
-            return Ok(());
-        }
         let before = inner.server_watch.take();
         let delay = self.next_delay(&mut inner);
-        inner.server_watch = Background::submit_with(&self.client, delay, read, done)?;
+        inner.server_watch = self.send(&mut inner, delay, read, done)?;
         inner.is_reading = true;
         drop(inner);
         drop(before);

@@ -8,6 +8,7 @@ mod large_replies;
 mod leases;
 mod locks;
 mod members;
+mod outages;
 mod queues;
 mod refusals;
 mod restores;
