@@ -13,7 +13,8 @@ use super::ensemble::Ensemble;
 use super::journal::{Journal, Record};
 use super::link::Route;
 use super::network::Network;
-use super::sockets::{self, ANY_LOOPBACK_PORT, Sockets};
+use super::port;
+use super::sockets::{ANY_LOOPBACK_PORT, Sockets};
 use crate::recipes::common::clock;
 use crate::server::{self, Release, Settings};
 
@@ -212,7 +213,7 @@ impl Builder {
         } else if settings.addresses.len() != settings.members {
             return invalid(format!("{} members need as many addresses", settings.members));
         }
-        let listeners = settings.addresses.iter().copied().map(sockets::listen);
+        let listeners = settings.addresses.iter().copied().map(port::listen);
         let (listeners, addresses): (Vec<_>, Vec<_>) = listeners.collect::<io::Result<_>>()?;
         settings.addresses.clone_from(&addresses);
 

@@ -59,6 +59,15 @@ impl DriverState {
         }
     }
 
+    /// Opens and closes ports after a command. The server ends if it has lost a port.
+    fn update_ports(&mut self) {
+        let Some(sockets) = &mut self.sockets else { return };
+        if let Err(error) = sockets.update_ports(&self.network) {
+            log::error!("the test server ends, because it has lost a port: {error}");
+            self.shut_down(error);
+        }
+    }
+
     /// Runs one iteration of the event loop, and returns when the next iteration is due.
     fn run_once(&mut self, now: Instant) -> io::Result<Option<Instant>> {
         self.check_running()?;
@@ -145,6 +154,7 @@ impl Driver {
         state.check_running()?;
         let now = Instant::now();
         let result = mutate(&mut state, now);
+        state.update_ports();
         // Wake the server's thread, because its deadline may be out of date.
         state.sockets.iter().for_each(Sockets::wake);
         state.run_once(now)?;

@@ -41,7 +41,7 @@ use crate::server;
 /// methods that look at nodes show what is committed, even while members lag, and ignore ACLs.
 ///
 /// All methods that return an [`io::Result`] fail once the server has ended because its
-/// [journal](Builder::journal) failed.
+/// [journal](Builder::journal) failed, or because it could not [restart](Member::restart) a member.
 #[doc(alias = "TestingCluster")]
 pub struct Ensemble {
     driver: Driver,

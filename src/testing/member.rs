@@ -71,14 +71,15 @@ impl Member {
     /// Stops the member, and closes its connections. If it led and a quorum is left, another member
     /// leads at once.
     ///
-    /// The port stays bound, so that no other test can take it. New connections are closed at once.
+    /// Its port refuses connections, as the port of a killed server does. On Linux and Windows the
+    /// port stays bound, so that no other test can take it.
     #[doc(alias = "kill")]
     pub fn stop(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.stop(self.id, now))
     }
 
     /// Stops the member if it runs, and starts it again on the same port. Nodes and sessions
-    /// survive.
+    /// survive. If another program has taken the port, the whole ensemble ends.
     pub fn restart(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| {
             if ensemble.member(self.id)?.role != Role::Stopped {

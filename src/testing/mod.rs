@@ -46,6 +46,7 @@
 // | what is waiting in a connection, and until when? | `link.rs`, `pipe.rs` |
 // | what happens to a request and its reply between client and ensemble? | `network.rs`, `reply.rs` |
 // | when are sockets read and written? | `sockets.rs` |
+// | how does a stopped member refuse connections? | `port.rs` |
 // | what does the thread do, and who holds the lock? | `driver.rs` |
 // | when is a snapshot written? | `journal.rs` |
 // | what is logged? | `trace.rs` |
@@ -61,6 +62,7 @@ mod link;
 mod member;
 mod network;
 mod pipe;
+mod port;
 mod proxy;
 mod reply;
 mod sockets;

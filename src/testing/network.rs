@@ -9,7 +9,7 @@ use super::link::{ClientLink, LinkState, LinkStep, ProxyId, Route};
 use super::reply::{self, ReplyFault};
 use super::trace;
 use crate::proto::opcode::OpCode;
-use crate::server::{self, ConnectionId, Effect};
+use crate::server::{self, ConnectionId, Effect, Role};
 
 /// A connection is closed if its unread output exceeds this size by more than one frame. Only
 /// events, and the replies of a member that catches up, can accumulate that much.
@@ -58,7 +58,16 @@ impl Network {
 
     // ---- the clients' side ----
 
-    /// Adds a link. Returns false, and adds nothing, if there are too many links.
+    /// Whether the member is stopped, and no fault of the proxy hides that from a new connection.
+    pub(super) fn refuses(&self, route: Route) -> bool {
+        let faults = route.proxy.and_then(|proxy| self.proxies.get(&proxy));
+        let is_silent = faults.is_some_and(|faults| {
+            faults.conditions.to_server.is_held || faults.conditions.to_client.is_held
+        });
+        !is_silent && self.ensemble.member(route.member).is_ok_and(|it| it.role == Role::Stopped)
+    }
+
+    /// Adds a connection, and returns whether it was within the limit.
     pub(super) fn accept(&mut self, id: LinkId, route: Route, peer: SocketAddr) -> bool {
         // The ensemble limits its open connections. This limit also covers the links that a proxy
         // holds back, and the closed links that linger.

@@ -13,7 +13,8 @@ use super::driver::{Driver, DriverState, fail_test};
 use super::fault::{Direction, Fault, FaultId, Faults, NetworkConditions, Trigger};
 use super::link::{ProxyId, Route};
 use super::member;
-use super::sockets::{self, ANY_LOOPBACK_PORT};
+use super::port;
+use super::sockets::ANY_LOOPBACK_PORT;
 use crate::client::Client;
 
 /// The limit for [`Proxy::delay`].
@@ -44,6 +45,10 @@ const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// [`before`](Self::before) affect one request. If several triggers select the same request, the
 /// oldest trigger fires, and the others wait for the next request.
 ///
+/// The port of a [stopped](super::Member::stop) member refuses connections, except during a
+/// partition or a hold. `/zookeeper/config` names the members' own ports, so a client that follows
+/// that node, as Curator does by default, bypasses the proxy after a reconnect.
+///
 /// # Panics
 /// Dropping the proxy closes its ports and connections. It then panics if an armed fault has never
 /// happened, because the test has missed the case that it was written for. It also panics if an
@@ -63,7 +68,7 @@ impl Proxy {
         let id = driver.inspect(|state| state.network.add_proxy());
         let mut proxy = Self { driver, id, addresses: Vec::new(), actions: Mutex::default() };
         for member in 1..=members {
-            let (listener, address) = sockets::listen(ANY_LOOPBACK_PORT)?;
+            let (listener, address) = port::listen(ANY_LOOPBACK_PORT)?;
             let route = Route { member, proxy: Some(id) };
             proxy.driver.mutate(|state, _| match &mut state.sockets {
                 Some(sockets) => sockets.add_listener(listener, route),

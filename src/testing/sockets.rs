@@ -11,6 +11,7 @@ use mio::{Interest, Registry, Token, Waker};
 
 use super::link::{ProxyId, Route};
 use super::network::Network;
+use super::port::Port;
 
 /// A port of the loopback interface that the system chooses.
 pub(super) const ANY_LOOPBACK_PORT: SocketAddr =
@@ -27,7 +28,7 @@ pub(super) struct Sockets {
     registry: Registry,
     waker: Waker,
     /// The sockets by token. The token of a stream is also the id of its link.
-    listeners: BTreeMap<usize, (TcpListener, Route)>,
+    ports: BTreeMap<usize, Port>,
     streams: BTreeMap<usize, TcpStream>,
     last_token: usize,
     /// The sockets that have not returned `WouldBlock` since their last event.
@@ -38,21 +39,12 @@ pub(super) struct Sockets {
     split_rng: Option<fastrand::Rng>,
 }
 
-/// Listens on `address`, and returns the address with the port that the system chose.
-pub(super) fn listen(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
-    let listener = TcpListener::bind(address).map_err(|error| {
-        io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
-    })?;
-    let address = listener.local_addr()?;
-    Ok((listener, address))
-}
-
 impl Sockets {
     pub(super) fn new(registry: &Registry, split_rng: Option<fastrand::Rng>) -> io::Result<Self> {
         Ok(Self {
             registry: registry.try_clone()?,
             waker: Waker::new(registry, WAKER)?,
-            listeners: BTreeMap::new(),
+            ports: BTreeMap::new(),
             streams: BTreeMap::new(),
             last_token: WAKER.0,
             readable_tokens: BTreeSet::new(),
@@ -68,31 +60,39 @@ impl Sockets {
         }
     }
 
-    pub(super) fn add_listener(
-        &mut self,
-        mut listener: TcpListener,
-        route: Route,
-    ) -> io::Result<()> {
+    pub(super) fn add_listener(&mut self, listener: TcpListener, route: Route) -> io::Result<()> {
         self.last_token += 1;
-        self.registry.register(&mut listener, Token(self.last_token), Interest::READABLE)?;
-        self.listeners.insert(self.last_token, (listener, route));
+        let port = Port::new(listener, route, &self.registry, Token(self.last_token))?;
+        self.ports.insert(self.last_token, port);
         Ok(())
     }
 
-    /// Closes the listeners of a proxy.
+    /// Closes the ports of a proxy.
     pub(super) fn close_proxy_listeners(&mut self, proxy: ProxyId) {
-        self.listeners.retain(|token, (listener, route)| {
-            if route.proxy == Some(proxy) {
-                let _ = self.registry.deregister(listener);
+        self.ports.retain(|token, port| {
+            if port.route.proxy == Some(proxy) {
+                port.release(&self.registry);
                 self.readable_tokens.remove(token);
             }
-            route.proxy != Some(proxy)
+            port.route.proxy != Some(proxy)
         });
+    }
+
+    /// Lets each port accept or refuse connections, as the network demands.
+    pub(super) fn update_ports(&mut self, network: &Network) -> io::Result<()> {
+        for (token, port) in &mut self.ports {
+            if network.refuses(port.route) {
+                port.refuse(&self.registry);
+            } else {
+                port.open(&self.registry, Token(*token))?;
+            }
+        }
+        Ok(())
     }
 
     /// Closes all sockets. The waker still works.
     pub(super) fn close(&mut self) {
-        self.listeners.clear();
+        self.ports.clear();
         std::mem::take(&mut self.streams).into_values().for_each(close_stream);
     }
 
@@ -105,17 +105,17 @@ impl Sockets {
     /// Returns when [`Sockets::read`] has something to do without a new event.
     pub(super) fn deadline(&self, network: &Network, now: Instant) -> Option<Instant> {
         let is_ready =
-            |token: &usize| self.listeners.contains_key(token) || network.wants_input(*token);
+            |token: &usize| self.ports.contains_key(token) || network.wants_input(*token);
         if self.readable_tokens.iter().any(is_ready) { Some(now) } else { self.retry_accept_at }
     }
 
     /// Accepts connections, and reads as much input as the network accepts.
     pub(super) fn read(&mut self, network: &mut Network, now: Instant) {
         if self.retry_accept_at.take_if(|time| *time <= now).is_some() {
-            self.readable_tokens.extend(self.listeners.keys());
+            self.readable_tokens.extend(self.ports.keys());
         }
         for token in std::mem::take(&mut self.readable_tokens) {
-            let has_more = if self.listeners.contains_key(&token) {
+            let has_more = if self.ports.contains_key(&token) {
                 (0..MAX_CONSECUTIVE_READS).all(|_| self.accept(token, network, now))
             } else {
                 self.read_stream(token, network)
@@ -128,7 +128,8 @@ impl Sockets {
 
     /// Accepts one connection, and returns whether there may be more.
     fn accept(&mut self, token: usize, network: &mut Network, now: Instant) -> bool {
-        let Some((listener, route)) = self.listeners.get(&token) else { return false };
+        let Some(port) = self.ports.get(&token) else { return false };
+        let Some(listener) = port.listener() else { return false };
         let (mut stream, peer) = match listener.accept() {
             Ok(accepted) => accepted,
             Err(error) if error.kind() == ErrorKind::WouldBlock => return false,
@@ -143,7 +144,7 @@ impl Sockets {
         let interest = Interest::READABLE | Interest::WRITABLE;
         let _ = stream.set_nodelay(true);
         match self.registry.register(&mut stream, Token(id), interest) {
-            Ok(()) if network.accept(id, *route, peer) => _ = self.streams.insert(id, stream),
+            Ok(()) if network.accept(id, port.route, peer) => _ = self.streams.insert(id, stream),
             Ok(()) => _ = self.registry.deregister(&mut stream),
             Err(error) => log::warn!("the test server cannot serve {peer}: {error}"),
         }

@@ -1,7 +1,7 @@
 //! Members that lag, stop, are isolated or elected.
 
 use std::io::ErrorKind;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use zookeeper_blocking::testing::{Ensemble, Fault, Lag, Member, Operation, Role, Server, Trigger};
@@ -9,7 +9,7 @@ use zookeeper_blocking::{Client, Code, CreateMode, SessionState, op};
 
 use crate::fixtures::{LONG, connect, create, until};
 use crate::support::raw::Raw;
-use crate::support::wire::ConnectRequest;
+use crate::support::wire::{self, Out};
 
 fn client_of(member: &Member) -> Client {
     connect(&member.connect_string())
@@ -55,20 +55,58 @@ fn more_requests_than_a_lagging_member_takes_wait_in_the_socket() {
 }
 
 #[test]
-fn a_stopped_server_keeps_its_port_and_its_sessions() {
+fn a_stopped_server_refuses_connections_and_keeps_its_port_and_its_sessions() {
     let server = Server::start().unwrap();
     let zk = connect(&server.connect_string());
     zk.create("/mine", "", CreateMode::Ephemeral).unwrap();
     server.stop().unwrap();
     until(&server, || zk.state() == SessionState::Disconnected);
     assert_eq!(TcpListener::bind(server.address()).unwrap_err().kind(), ErrorKind::AddrInUse);
-    assert!(Raw::handshake(server.address(), &ConnectRequest::new()).is_err());
+    assert_eq!(
+        TcpStream::connect(server.address()).unwrap_err().kind(),
+        ErrorKind::ConnectionRefused
+    );
     server.restart().unwrap();
     assert_eq!(zk.get_ephemerals("/").unwrap(), ["/mine"]);
 
     let mut raw = Raw::connect(server.address());
     server.restart().unwrap();
     assert!(raw.read().unwrap().is_none());
+}
+
+#[test]
+fn a_proxy_refuses_for_a_stopped_member_except_in_a_partition() {
+    let ensemble = Ensemble::start(3).unwrap();
+    let early = ensemble.proxy().unwrap();
+    ensemble.members()[0].stop().unwrap();
+    let late = ensemble.proxy().unwrap();
+    let failure = |address| TcpStream::connect(address).err().map(|error| error.kind());
+    for proxy in [&early, &late] {
+        assert_eq!(failure(proxy.addresses()[0]), Some(ErrorKind::ConnectionRefused));
+        assert_eq!(failure(proxy.addresses()[1]), None);
+        proxy.partition();
+        assert_eq!(failure(proxy.addresses()[0]), None);
+        proxy.heal();
+        assert_eq!(failure(proxy.addresses()[0]), Some(ErrorKind::ConnectionRefused));
+    }
+    ensemble.members()[0].restart().unwrap();
+    Raw::connect(late.addresses()[0]).create("/a", b"", 0).unwrap();
+}
+
+#[test]
+fn a_write_that_hung_is_applied_after_its_client_has_gone() {
+    let ensemble = Ensemble::builder().members(3).sync_limit(1_000);
+    let ensemble = ensemble.session_timeouts(LONG..=LONG).start().unwrap();
+    let isolated = &ensemble.members()[0];
+    let mut raw = Raw::connect(isolated.address());
+    isolated.isolate().unwrap();
+    let header = Out::new().i32(1).i32(wire::op::CREATE);
+    raw.send(&header.string("/late").buffer(b"").open_acl().i32(0).0).unwrap();
+    drop(raw);
+    until(&ensemble, || isolated.info().unwrap().connections == 0);
+    assert!(ensemble.node("/late").is_none());
+    isolated.rejoin().unwrap();
+    assert!(ensemble.node("/late").is_some());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The control port.
 
+use std::io::ErrorKind;
 use std::net::TcpStream;
 
 use zookeeper_blocking::{CreateMode, Version, four_letter_word};
@@ -46,7 +47,7 @@ fn members_lag_stop_and_lead() {
     ok("elect 1");
     assert!(is(1, "leader"));
     ok("stop 2");
-    assert!(!is(2, ""));
+    assert_eq!(TcpStream::connect(members[1]).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     ok("restart 2");
     assert!(is(2, "follower"));
     ok("isolate 2");

@@ -53,10 +53,31 @@ impl Kernel {
         all.find(|(_, it)| listens(&it.file)).map(|(fd, _)| fd)
     }
 
+    /// Whether a listener has the port, or a socket that is only bound.
+    fn is_bound(&self, port: u16) -> bool {
+        self.files.iter().filter(|it| it.ref_count > 0).any(|it| match &it.file {
+            File::Listener(address, _)
+            | File::Socket(Socket { state: SocketState::New, address: Some(address), .. }) => {
+                address.port() == port
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns the ensemble's process that has listened on this port.
+    fn ensemble_of_port(&self, port: u16) -> Option<ProcessId> {
+        let listeners = self
+            .files
+            .iter()
+            .filter(|it| matches!(it.file, File::Listener(address, _) if address.port() == port));
+        let mut owners = listeners.map(|it| it.owner);
+        owners.find(|id| *id != super::SCENARIO_PROCESS && !self.processes[*id].is_under_test)
+    }
+
     fn next_free_port(&mut self) -> u16 {
         loop {
             self.last_port = self.last_port.checked_add(1).unwrap_or(10_000);
-            if self.find_listener(self.last_port).is_none() {
+            if !self.is_bound(self.last_port) {
                 return self.last_port;
             }
         }
@@ -68,8 +89,12 @@ impl Kernel {
             return Err(EADDRNOTAVAIL);
         } else if address.port() == 0 {
             address.set_port(self.next_free_port());
-        } else if self.find_listener(address.port()).is_some() {
+        } else if self.is_bound(address.port()) {
             return Err(EADDRINUSE);
+        } else if let Some(ensemble) = self.ensemble_of_port(address.port()) {
+            // Whoever stops a member binds its port again. The port must not share that caller's
+            // faults.
+            self.descriptor(fd)?.owner = ensemble;
         }
         self.socket_if_open(fd)?.address = Some(address);
         Ok(())

@@ -18,9 +18,10 @@ string. Every user of this machine can connect.
   expire SESSION      end a session at the server; the id is decimal or 0x..., as from
                       `zkctl owner PATH`. A holder may first see its node deleted
   sweep               delete empty containers and expired TTL nodes now
-  stop MEMBER         close its connections, and accept no new ones
+  stop MEMBER         close its connections, and refuse new ones
   restart MEMBER      stop it if it runs, and start it with its nodes and sessions
-  isolate MEMBER      cut it off from the other members, but not from its clients
+  isolate MEMBER      cut it off from the other members, but not from its clients. Writes hang,
+                      and can be applied at the rejoin even if their connection has closed
   rejoin MEMBER       end that
   lag MEMBER          let it answer reads with old data. It catches up for each write, sync and
                       new session, so for each run of zkctl, and then lags again
