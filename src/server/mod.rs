@@ -44,6 +44,7 @@
 //!   `MarshallingError`.
 //! * Text is sent as UTF-8. Apache's server writes a character beyond U+FFFF as two surrogates.
 //! * `/zookeeper/config` cannot be created. Apache's 3.4 allows that.
+//! * `mntr` has only the common metrics, and counts a member's sockets as its file descriptors.
 //! * An election takes no time. A write that was not committed survives it only if the old leader
 //!   wins. On Apache's servers, a follower that has logged the write can commit it too.
 
@@ -67,7 +68,7 @@ pub use ensemble::quorum::Lag;
 pub(crate) use ensemble::{Effect, Ensemble};
 pub(crate) use request::opcodes_and_paths;
 pub use settings::Release;
-pub(crate) use settings::{ServerError, Settings};
+pub(crate) use settings::{ServerError, Settings, dial_address};
 pub use transaction::{Change, NodeKind, Transaction};
 pub(crate) use watches::ConnectionId;
 pub use watches::WatchKind;

@@ -1,6 +1,6 @@
 //! The settings of an ensemble, and the errors for invalid settings and commands.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use crate::secret::Secret;
@@ -85,10 +85,11 @@ pub(crate) struct Settings {
     pub(crate) ttl_nodes: bool,
     /// Whether members without a quorum serve reads.
     pub(crate) read_only: bool,
-    /// The `digest` id of the super user, whom no ACL restricts.
+    /// Whether read-only members grant sessions.
+    pub(crate) local_sessions: bool,
+    /// The `digest` id that passes every ACL.
     pub(crate) super_digest: Option<Secret>,
-    /// The client address of each member, as `conf` and `/zookeeper/config` report it. May be
-    /// empty.
+    /// Where each member listens, for `conf` and `/zookeeper/config`. May be empty.
     pub(crate) addresses: Vec<SocketAddr>,
     /// Whether all transactions are kept for `Ensemble::history`.
     pub(crate) keep_history: bool,
@@ -112,6 +113,7 @@ impl Default for Settings {
             max_watches: 4_000_000,
             ttl_nodes: true,
             read_only: false,
+            local_sessions: true,
             super_digest: None,
             addresses: Vec::new(),
             keep_history: false,
@@ -154,15 +156,29 @@ impl Settings {
 
     /// The text of `/zookeeper/config`. The format requires a quorum port and an election port, so
     /// the text has the default ports, although nothing listens on them.
+    ///
+    /// Clients that follow the node replace their connect string with its client addresses. The
+    /// address at which they reach a wildcard is unknown, so the text then has no client addresses.
     pub(super) fn membership_text(&self) -> String {
         if self.members == 1 {
             return String::new();
         }
+        let has_wildcard = self.addresses.iter().any(|address| address.ip().is_unspecified());
         let line = |(number, address): (usize, &SocketAddr)| {
-            let quorum = SocketAddr::new(address.ip(), 2888);
-            format!("server.{number}={quorum}:3888:participant;{address}\n")
+            let quorum = dial_address(SocketAddr::new(address.ip(), 2888));
+            let client = if has_wildcard { String::new() } else { format!(";{address}") };
+            format!("server.{number}={quorum}:3888:participant{client}\n")
         };
         (1..).zip(&self.addresses).map(line).collect::<String>() + "version=100000000"
+    }
+}
+
+/// Returns the address at which a client on this machine reaches a listener.
+pub(crate) fn dial_address(listener: SocketAddr) -> SocketAddr {
+    match listener {
+        _ if !listener.ip().is_unspecified() => listener,
+        SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, listener.port()).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, listener.port()).into(),
     }
 }
 

@@ -72,6 +72,9 @@ impl Builder {
 
     /// Sets the number of members, and the address on which each listens. Port 0 stands for a free
     /// port. By default, each member has a free port of 127.0.0.1.
+    ///
+    /// `/zookeeper/config` publishes these addresses for clients, unless one of them is a wildcard
+    /// such as 0.0.0.0.
     pub fn addresses(mut self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         self.settings.addresses = addresses.into_iter().take(MAX_MEMBERS + 1).collect();
         self.settings.members = self.settings.addresses.len();
@@ -110,8 +113,21 @@ impl Builder {
     }
 
     /// Sets whether members without a quorum serve read-only clients. Defaults to false.
+    ///
+    /// Apache's servers also need [local sessions](Self::local_sessions) for that.
     pub fn read_only(mut self, allowed: bool) -> Self {
         self.settings.read_only = allowed;
+        self
+    }
+
+    /// Sets whether a [read-only](Self::read_only) member grants sessions. Defaults to true, unlike
+    /// on Apache's servers.
+    ///
+    /// With false, such a member answers a handshake with `NotReadOnly`, except in release 3.4. A
+    /// member with a quorum grants only sessions that the whole ensemble knows, with either value.
+    #[doc(alias = "localSessionsEnabled")]
+    pub fn local_sessions(mut self, allowed: bool) -> Self {
+        self.settings.local_sessions = allowed;
         self
     }
 

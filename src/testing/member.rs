@@ -1,10 +1,10 @@
 //! The handle of one server of an ensemble.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::{fmt, io};
 
 use super::driver::{Driver, to_io_error};
-use crate::server::{Lag, MemberInfo, Role};
+use crate::server::{Lag, MemberInfo, Role, dial_address};
 
 /// One server of an [`Ensemble`](super::Ensemble).
 ///
@@ -114,6 +114,9 @@ impl Member {
 
     /// Makes this member the leader of a new epoch. As in any election, the members close their
     /// connections, and each session gets its whole timeout again. A single member has no epochs.
+    ///
+    /// Until the epoch's first write, the followers report the old zxid. So they refuse a client that
+    /// has talked to the new leader.
     pub fn elect(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.elect(self.id, now))
     }
@@ -126,15 +129,7 @@ impl fmt::Debug for Member {
     }
 }
 
-/// Joins addresses with commas. Replaces a wildcard address, such as `0.0.0.0`, with loopback.
 pub(super) fn connect_string(addresses: impl IntoIterator<Item = SocketAddr>) -> String {
-    let hosts = addresses.into_iter().map(|mut address| {
-        match address {
-            _ if !address.ip().is_unspecified() => {}
-            SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-            SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-        }
-        address.to_string()
-    });
+    let hosts = addresses.into_iter().map(|address| dial_address(address).to_string());
     hosts.collect::<Vec<_>>().join(",")
 }

@@ -265,7 +265,7 @@ impl Ensemble {
         let Some(member) = self.members.get_mut(&number) else { return };
         connection.is_closing |= matches!(response, Response::Close);
         if connection.responses.is_empty() && after <= member.zxid && !response.is_pending() {
-            let zxid = member.zxid;
+            let zxid = member.reported_zxid;
             return self.respond(id, response, zxid);
         }
         connection.waiting_bytes += response.queued_size();
@@ -294,11 +294,11 @@ impl Ensemble {
     pub(super) fn send_ready_responses(&mut self, id: ConnectionId) {
         while let Some(connection) = self.connections.get_mut(&id) {
             let Some(member) = self.members.get_mut(&connection.member) else { return };
-            let zxid = member.zxid;
+            let applied = member.zxid;
             if connection
                 .responses
                 .front()
-                .is_some_and(|(after, it)| *after > zxid || it.is_pending())
+                .is_some_and(|(after, it)| *after > applied || it.is_pending())
             {
                 return;
             }
@@ -307,6 +307,7 @@ impl Ensemble {
                 return;
             };
             connection.waiting_bytes -= response.queued_size();
+            let zxid = member.reported_zxid;
             self.respond(id, response, zxid);
         }
     }

@@ -46,7 +46,9 @@ impl Ensemble {
                 self.forward(id, origin, LeaderAction::Barrier(id, Response::Nothing));
             }
             // A follower does not know that a session has moved, but the leader does.
-            ClientRequest::Read(_) if is_leader && self.has_session_moved(session, number) => {
+            ClientRequest::Read(_) | ClientRequest::Sync(_)
+                if is_leader && self.has_session_moved(session, number) =>
+            {
                 self.enqueue(id, 0, Response::Close);
             }
             ClientRequest::Read(_) if must_wait => {
@@ -153,7 +155,8 @@ impl Ensemble {
             missed_event_frames: Vec::new(),
         };
         let xid = if matches!(read, ReadRequest::Ping) { XID_PING } else { xid };
-        let reply = ReplyFrame::new(xid, |out| context.answer(read, out)).finish(member.zxid);
+        let reply =
+            ReplyFrame::new(xid, |out| context.answer(read, out)).finish(member.reported_zxid);
         let events = context.missed_event_frames;
         let limit = self.settings.max_watches;
         if member.watches.watched_path_count(id) > limit {

@@ -87,6 +87,9 @@ impl MemberReport<'_> {
             ("cons", _) => self.client_list(true),
             ("mntr", _) => self.metrics_report(),
             ("conf", _) => self.configuration_report(),
+            ("dirs", _) if self.ensemble.settings.release > Release::V3_4 => {
+                "datadir_size: 0\nlogdir_size: 0\n".to_owned()
+            }
             ("dump", _) => self.session_dump(),
             ("wchs", _) => self.watch_summary(),
             ("wchc", _) => {
@@ -144,7 +147,7 @@ impl MemberReport<'_> {
     }
 
     fn status_report(&self, clients: &str) -> String {
-        let EnsembleMember { packets_received, packets_sent, zxid, .. } = self.member;
+        let EnsembleMember { packets_received, packets_sent, reported_zxid: zxid, .. } = self.member;
         let (notice, proposals) = match self.role {
             Role::ReadOnly => ("READ-ONLY mode; serving only read-only clients\n", ""),
             Role::Leader => ("", "Proposal sizes last/min/max: -1/-1/-1\n"),
@@ -190,7 +193,7 @@ impl MemberReport<'_> {
             last_opcode.map_or("SESS", opcode_abbreviation),
             connection.session_timeout_ms,
             last_xid.unwrap_or(0),
-            self.member.zxid,
+            self.member.reported_zxid,
             self.ensemble.start_unix_ms.saturating_add(connection.last_frame_at),
         )
     }
@@ -200,6 +203,7 @@ impl MemberReport<'_> {
         let member = self.member;
         let database = ensemble.database_of(member);
         let ephemerals: usize = database.sessions.values().map(|it| it.ephemerals.len()).sum();
+        let max_descriptors = ensemble.settings.max_connections.saturating_add(1);
         let mut metrics = vec![
             ("version", self.version_line()),
             ("server_state", self.mode_name().to_owned()),
@@ -216,11 +220,19 @@ impl MemberReport<'_> {
             ("approximate_data_size", database.total_bytes().to_string()),
             ("global_sessions", database.sessions.len().to_string()),
             ("uptime", ensemble.now.to_string()),
+            // The member's own descriptors are its connections and its listener.
+            ("open_file_descriptor_count", (member.connections.len() + 1).to_string()),
+            ("max_file_descriptor_count", max_descriptors.to_string()),
         ];
+        let is_old = ensemble.settings.release == Release::V3_4;
+        if !is_old && matches!(self.role, Role::Leader | Role::Follower) {
+            let state = if self.role == Role::Leader { "leading" } else { "following" };
+            metrics.push(("peer_state", format!("{state} - broadcast")));
+            metrics.push(("quorum_size", ensemble.members.len().to_string()));
+        }
         if self.role == Role::Leader {
             let others = ensemble.members.keys().filter(|number| **number != self.number);
             let followers = others.filter(|number| ensemble.reaches_leader(**number)).count();
-            let is_old = ensemble.settings.release == Release::V3_4;
             metrics.push((if is_old { "followers" } else { "learners" }, followers.to_string()));
             metrics.push(("synced_followers", followers.to_string()));
             metrics.push(("pending_syncs", "0".to_owned()));

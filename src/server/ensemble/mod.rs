@@ -66,6 +66,8 @@ pub(crate) struct Ensemble {
     timers: Timers<Timer>,
     /// The committed nodes and sessions.
     database: Database,
+    /// The zxid of the last transaction that is not the start of an epoch.
+    last_write_zxid: i64,
     history: Vec<Transaction>,
     members: BTreeMap<usize, EnsembleMember>,
     leader: Option<usize>,
@@ -126,6 +128,7 @@ impl Ensemble {
             now: 0,
             timers: Timers::new(),
             database: Database::new(&settings),
+            last_write_zxid: 0,
             history: Vec::new(),
             members: (1..=settings.members)
                 .map(|number| (number, EnsembleMember::default()))
@@ -255,6 +258,7 @@ impl Ensemble {
             Err(code) => (code, Vec::new()),
         };
         let transaction = origin.transaction(self.database.zxid + 1, code, changes);
+        self.last_write_zxid = transaction.zxid;
         if self.settings.keep_history {
             self.history.push(Transaction::clone(&transaction));
         }

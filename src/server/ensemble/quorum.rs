@@ -49,6 +49,9 @@ pub(super) struct EnsembleMember {
     pub(super) lag: Option<Lag>,
     /// The last transaction that it has applied.
     pub(super) zxid: i64,
+    /// The zxid that it shows to clients. As on Apache's servers, the start of an epoch raises it
+    /// only at the leader.
+    pub(super) reported_zxid: i64,
     /// The member's own database, while it may be behind the committed database.
     pub(super) own_database: Option<Database>,
     /// The committed transactions that are not yet applied to `own_database`.
@@ -252,6 +255,7 @@ impl Ensemble {
                 if let Some(member) = self.members.get_mut(&number) {
                     member.own_database = None;
                     member.zxid = self.database.zxid;
+                    member.reported_zxid = member.reported_zxid.max(self.last_write_zxid);
                 }
             }
         }
@@ -331,6 +335,9 @@ impl Ensemble {
                 Code::Ok,
                 Vec::new(),
             ));
+            if let Some(member) = self.members.get_mut(&leader) {
+                member.reported_zxid = zxid;
+            }
         }
         self.restart_session_timers();
     }
@@ -347,7 +354,9 @@ impl Ensemble {
         for member in self.members.values_mut() {
             member.own_database = None;
             member.zxid = database.zxid;
+            member.reported_zxid = database.zxid;
         }
+        self.last_write_zxid = database.zxid;
         self.proposals = RequestQueue::default();
         self.database = database;
         self.reconcile_members();
@@ -366,6 +375,7 @@ impl Ensemble {
                 && member.own_database.is_none()
             {
                 member.zxid = transaction.zxid;
+                member.reported_zxid = member.reported_zxid.max(self.last_write_zxid);
                 up_to_date.push(*number);
             } else if member.is_serving() || self.settings.read_only {
                 member.own_database.get_or_insert_with(|| self.database.clone());
@@ -412,6 +422,7 @@ impl Ensemble {
             let Some(own_database) = &mut member.own_database else { return };
             let applied = own_database.apply(&next).unwrap_or_default();
             member.zxid = next.zxid;
+            member.reported_zxid = next.zxid;
             let waiting = member.waiting_connections.clone();
             self.notify_clients(number, &next, &applied.events);
             for id in waiting {

@@ -8,12 +8,14 @@ use std::time::Instant;
 use super::connection::Response;
 use super::leader::LeaderAction;
 use super::{Ensemble, RequestOrigin, Timer};
+use crate::proto::code::Code;
 use crate::proto::connect::{ConnectRequest, ConnectResponse};
 use crate::proto::frame::{begin_frame, end_frame};
 use crate::secret::Secret;
 use crate::server::database::shuffled;
+use crate::server::reply::ReplyFrame;
 use crate::server::request;
-use crate::server::settings::{Result, ServerError, duration_from_millis, millis};
+use crate::server::settings::{Release, Result, ServerError, duration_from_millis, millis};
 use crate::server::transaction::Change;
 use crate::server::watches::ConnectionId;
 
@@ -118,6 +120,11 @@ impl Ensemble {
     /// Opens or resumes a session that only this member knows.
     fn read_only_handshake(&mut self, number: usize, session: i64, handshake: &Handshake) {
         let is_new = session == 0;
+        if is_new && !self.settings.local_sessions && self.settings.release > Release::V3_4 {
+            // Apache's server sends a reply header in place of the handshake, and does not close.
+            let refusal = Response::Reply(ReplyFrame::empty(0, Code::NotReadOnly));
+            return self.enqueue(handshake.connection, 0, refusal);
+        }
         let id = if is_new { self.new_session_id(number) } else { session };
         let password = self.password_of(id);
         let timer = Timer::LocalSession(number, id);
@@ -173,7 +180,7 @@ impl Ensemble {
         let (request, has_read_only_flag) =
             request::decode_handshake(body).map_err(|error| format!("bad handshake: {error}"))?;
         let client_zxid = request.last_zxid;
-        let zxid = member.zxid;
+        let zxid = member.reported_zxid;
         if read_only && !request.read_only {
             Err("the member is read-only, and the client does not accept that".to_owned())
         } else if client_zxid > zxid {

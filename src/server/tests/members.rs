@@ -177,6 +177,67 @@ fn a_write_through_the_old_member_of_a_session_is_not_applied() {
 }
 
 #[test]
+fn a_sync_at_the_leader_closes_the_old_connection_of_a_session_that_has_moved() {
+    let mut w = World::of(3);
+    let a = w.connect(3);
+    w.reconnect(1, &a);
+    assert_eq!(w.ask(&a, &sync()), ["closed"]);
+}
+
+#[test]
+fn followers_refuse_a_client_of_the_new_leader_until_the_first_write() {
+    let (mut w, a, b) = world(Settings::default());
+    let old = w.zk.zxid();
+    w.zk.stop(3, w.now).unwrap();
+    let a = w.reconnect(1, &a);
+    let b = w.reconnect(2, &b);
+    assert_eq!(w.ok(&a, &sync()).reply().0.zxid, old);
+    let seen = w.ok(&b, &get("/x")).reply().0.zxid;
+    assert_eq!(seen, 2 << 32);
+    assert!(w.try_connect(1, &hello(Some(&b), seen, false)).is_none());
+    w.ok(&a, &set("/x", "new"));
+    assert!(w.try_connect(1, &hello(Some(&b), seen, false)).is_some());
+}
+
+#[test]
+fn a_read_only_member_without_local_sessions_grants_none_after_release_3_4() {
+    for (release, grants) in [(Release::V3_9, false), (Release::V3_4, true)] {
+        let settings = Settings { read_only: true, local_sessions: false, ..Settings::default() };
+        let (mut w, ..) = world(Settings { release, ..settings });
+        w.zk.stop(2, w.now).and(w.zk.stop(3, w.now)).unwrap();
+        let id = w.dial(1, &hello(None, 0, true));
+        let heard = w.heard(id);
+        assert_eq!(w.zk.session_of(id).is_some(), grants);
+        assert_eq!(heard[0].reply().0.err == Code::NotReadOnly.raw(), !grants);
+    }
+}
+
+#[test]
+fn no_wildcard_is_published() {
+    for (listeners, published) in [
+        (
+            ["10.0.0.1:1", "[::1]:2"],
+            "server.1=10.0.0.1:2888:3888:participant;10.0.0.1:1\n\
+             server.2=[::1]:2888:3888:participant;[::1]:2\n",
+        ),
+        (
+            ["0.0.0.0:1", "[::]:2"],
+            "server.1=127.0.0.1:2888:3888:participant\nserver.2=[::1]:2888:3888:participant\n",
+        ),
+        (
+            ["0.0.0.0:1", "10.0.0.1:2"],
+            "server.1=127.0.0.1:2888:3888:participant\nserver.2=10.0.0.1:2888:3888:participant\n",
+        ),
+    ] {
+        let addresses = listeners.map(|address| address.parse().unwrap()).into();
+        let mut w = World::new(Settings { members: 2, addresses, ..Settings::default() });
+        let text = format!("{published}version=100000000");
+        assert_eq!(w.zk.node("/zookeeper/config").unwrap().data.unwrap(), text.as_bytes());
+        assert!(w.word(1, "conf").ends_with(&text));
+    }
+}
+
+#[test]
 fn verbs_name_what_does_not_fit() {
     let mut w = World::of(1);
     assert_eq!(w.zk.stop(0, w.now), Err(ServerError::NoMember(0)));

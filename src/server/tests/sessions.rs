@@ -94,5 +94,9 @@ fn four_letter_words_describe_the_member() {
     assert_eq!(w.word(1, "wchp"), format!("/\n\t{:#x}\n\n", a.session()));
     assert!(w.word(3, "mntr").contains("zk_synced_followers\t2\n"));
     assert!(w.word(2, "conf").contains("\nserverId=2\n"));
-    assert!(w.word(2, "dirs").contains("not in the whitelist"));
+    assert_eq!(w.word(2, "dirs"), "datadir_size: 0\nlogdir_size: 0\n");
+    assert!(w.word(2, "hash").contains("not in the whitelist"));
+    let lines = "zk_open_file_descriptor_count\t3\nzk_max_file_descriptor_count\t10001\n\
+        zk_peer_state\tfollowing - broadcast\nzk_quorum_size\t3\n";
+    assert!(w.word(1, "mntr").ends_with(lines));
 }

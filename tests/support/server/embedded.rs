@@ -42,6 +42,7 @@ fn builder(options: &Options) -> Builder {
         .tick(Duration::from_millis(500))
         .sweep_interval(Duration::from_millis(500))
         .read_only(true)
+        .local_sessions(false)
         .super_user("super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
     let settings = options.config.lines().chain(options.flags.iter().map(String::as_str));
     settings.fold(usual, |builder, setting| {
@@ -52,8 +53,9 @@ fn builder(options: &Options) -> Builder {
             "syncLimit" => builder.sync_limit(number()),
             "-Dreadonlymode.enabled" => builder.read_only(value == "true"),
             "-Dzookeeper.extendedTypesEnabled" => builder.ttl_nodes(value == "true"),
-            // A member joins at once, and grants sessions whenever it is read-only.
-            "initLimit" | "localSessionsEnabled" | "localSessionsUpgradingEnabled" => builder,
+            "localSessionsEnabled" => builder.local_sessions(value == "true"),
+            // A member joins at once, and has no local session to upgrade while it has a quorum.
+            "initLimit" | "localSessionsUpgradingEnabled" => builder,
             // It answers each request as it reads it, so none waits long enough to be throttled.
             _ if key.contains("throttle") => builder,
             _ => needs_apache(setting),
