@@ -2,7 +2,11 @@
 
 use std::fs;
 
+use zookeeper_blocking::{Client, SessionState};
+
+use super::{PATIENCE, Served};
 use crate::support::ports;
+use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
 #[test]
@@ -51,6 +55,35 @@ fn port_comes_from_either_setting() {
         zkctl: serving on [..]
         "
     ));
+}
+
+#[test]
+fn read_only_mode_of_a_file_needs_local_sessions() {
+    let terminal = Terminal::new();
+    for (options, grants) in [
+        ("--config <(echo readonlymode.enabled=true)", false),
+        ("--config <(echo readonlymode.enabled=true; echo localSessionsEnabled=true)", true),
+        ("--config <(echo readonlymode.enabled=true) --read-only-mode", true),
+    ] {
+        let served = Served::start(&terminal, &format!("--members 2 {options}"));
+        assert_eq!(served.control("stop 2"), "ok");
+        let first = served.connect.split(',').next().unwrap();
+        let client = Client::builder(first).read_only(true).start().unwrap();
+        eventually("the member answers the handshake", PATIENCE, || {
+            if grants {
+                client.state() == SessionState::ReadOnly
+            } else {
+                client.health().to_string().contains("localSessionsEnabled")
+            }
+        });
+    }
+    terminal.shows(
+        "
+        $ zkctl serve --config <(echo readonlymode.enabled=true) -- true
+        zkctl: [..]: a read-only member grants no session without localSessionsEnabled=true
+        zkctl: serving on [..]
+        ",
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::Client;
+use zookeeper_blocking::{Client, CreateMode};
 
 use crate::support::{ports, process};
 use crate::terminal::Terminal;
@@ -132,6 +132,22 @@ fn options_reach_the_server() {
 }
 
 #[test]
+fn order_of_children_depends_only_on_the_seed() {
+    let terminal = Terminal::new();
+    let order = |options| {
+        let served = Served::start(&terminal, options);
+        let zk = served.client();
+        for number in 0..20 {
+            zk.create(&format!("/{number}"), "", CreateMode::Persistent).expect("a new node");
+        }
+        zk.get_children("/").expect("the root")
+    };
+    assert_eq!(order(""), order(""));
+    assert_eq!(order("--seed 1"), order("--seed 1"));
+    assert_ne!(order("--seed 1"), order("--seed 2"));
+}
+
+#[test]
 fn wrong_options_are_refused_before_the_command_runs() {
     let listener = ports::listen();
     let taken = ports::port_of(&listener);
@@ -145,6 +161,9 @@ fn wrong_options_are_refused_before_the_command_runs() {
         [125]
         $ zkctl serve --listen 0,0 --members 3 -- echo ran
         zkctl: --listen has 2 addresses, but --members is 3
+        [2]
+        $ zkctl serve --listen {taken},{taken} -- echo ran
+        zkctl: --listen gives the port {taken} to two members
         [2]
         $ zkctl serve --listen 65535 --members 2 -- echo ran
         zkctl: the members' ports would exceed 65535

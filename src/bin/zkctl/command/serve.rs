@@ -8,7 +8,6 @@ mod zoo_cfg;
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -142,14 +141,12 @@ impl Serve {
         let ensemble = builder.start().map_err(|error| not_started(error, file.as_deref()))?;
         let ensemble = Arc::new(ensemble);
 
-        let addresses = || ensemble.members().iter().map(Member::address);
-        let connect: Vec<_> =
-            addresses().map(|address| dial_address(address).to_string()).collect();
-        let connect = connect.join(",");
+        let connect = ensemble.connect_string();
         context.note(format_args!(
             "serving on {connect} for tests and development, not for production"
         ))?;
-        if let Some(open) = addresses().find(|address| !address.ip().is_loopback()) {
+        let mut addresses = ensemble.members().iter().map(Member::address);
+        if let Some(open) = addresses.find(|address| !address.ip().is_loopback()) {
             context.note(format_args!("other machines can reach {open}, without encryption"))?;
         }
         let control = control.map(|listener| control::start(listener, &ensemble)).transpose()?;
@@ -222,13 +219,4 @@ fn not_started(error: io::Error, data_file: Option<&Path>) -> Failure {
 
 fn failed(error: io::Error) -> Failure {
     Failure::io("serve", error)
-}
-
-/// Returns the address at which a client on this machine reaches a listener.
-fn dial_address(listener: SocketAddr) -> SocketAddr {
-    match listener {
-        _ if !listener.ip().is_unspecified() => listener,
-        SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, listener.port()).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, listener.port()).into(),
-    }
 }

@@ -1,6 +1,6 @@
 //! The settings of the server, which come from options and from zoo.cfg.
 
-use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -46,9 +46,15 @@ pub(super) struct Settings {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(super) sweep_interval: Option<Duration>,
 
-    /// Let members without a quorum serve read-only clients
+    /// Let members without a quorum serve read-only clients. Apache's servers need both
+    /// readonlymode.enabled and localSessionsEnabled for that
     #[arg(long)]
     pub(super) read_only_mode: bool,
+
+    /// Choose the order of children, which is arbitrary, as on Apache's servers. The same seed and
+    /// the same requests give the same order; try others to find code that forgets to sort
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    seed: u64,
 
     #[arg(skip)]
     pub(super) min_session_timeout: Option<Duration>,
@@ -60,6 +66,8 @@ pub(super) struct Settings {
     pub(super) max_buffer: Option<usize>,
     #[arg(skip)]
     pub(super) ttl_nodes: Option<bool>,
+    #[arg(skip)]
+    pub(super) local_sessions: Option<bool>,
 }
 
 #[derive(ValueEnum, Clone, Copy, Debug, Default)]
@@ -86,7 +94,7 @@ impl Settings {
                 let why = format!("--listen has {count} addresses, but --members is {members}");
                 return Err(Failure::usage(why));
             }
-            (all, _) => return Ok(all.to_vec()),
+            (all, _) => return distinct(all),
         };
         let address = |index| {
             let mut address = first;
@@ -97,6 +105,10 @@ impl Settings {
         };
         let addresses: Option<_> = (0..self.members.unwrap_or(1)).map(address).collect();
         addresses.ok_or_else(|| Failure::usage("the members' ports would exceed 65535"))
+    }
+
+    pub(super) fn refuses_read_only_clients(&self) -> bool {
+        self.local_sessions == Some(false) && !matches!(self.release, Release::V3_4)
     }
 
     /// Returns a builder with all settings but the addresses and the data.
@@ -114,7 +126,8 @@ impl Settings {
             .session_timeouts(min..=max)
             .read_only(self.read_only_mode)
             .ttl_nodes(self.ttl_nodes.unwrap_or(true))
-            .seed(fastrand::u64(..))
+            .local_sessions(self.local_sessions.unwrap_or(true))
+            .seed(self.seed)
             .keep_history(false);
         if let Some(user) = &self.super_user {
             builder = builder.super_user(digest_id(user)?);
@@ -130,6 +143,30 @@ impl Settings {
         }
         Ok(builder)
     }
+}
+
+/// Fails if two members would collide, which the system would report as another program's port.
+fn distinct(listed: &[SocketAddr]) -> Result<Vec<SocketAddr>, Failure> {
+    let mut addresses = Vec::new();
+    for address in listed.iter().copied() {
+        if is_taken(address, &addresses) {
+            let port = address.port();
+            return Err(Failure::usage(format!("--listen gives the port {port} to two members")));
+        }
+        addresses.push(address);
+    }
+    Ok(addresses)
+}
+
+/// Whether a listener on one of `others` keeps `address` from being bound.
+pub(super) fn is_taken(address: SocketAddr, others: &[SocketAddr]) -> bool {
+    // The wildcard of IPv6 covers IPv4 too.
+    let covers =
+        |a: IpAddr, b: IpAddr| a == b || a.is_unspecified() && (a.is_ipv6() || b.is_ipv4());
+    let shares_host =
+        |other: &SocketAddr| covers(other.ip(), address.ip()) || covers(address.ip(), other.ip());
+    address.port() != 0
+        && others.iter().any(|other| other.port() == address.port() && shares_host(other))
 }
 
 /// Accepts any text, because clap would quote a rejected value, which may be a password.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::text::{self, Latin1, Property, TextError};
 
-use super::settings::{self, Settings};
+use super::settings::{self, Settings, is_taken};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file;
@@ -19,9 +19,10 @@ pub(super) const HELP: &str = "\
 Settings of --config, in this spelling; others are named and ignored:
   clientPort, clientPortAddress (127.0.0.1 without it), the client address of server.N, dataDir,
   tickTime, minSessionTimeout, maxSessionTimeout, syncLimit, extendedTypesEnabled (true without
-  it), DigestAuthenticationProvider.superDigest, and these system properties of Apache's server:
-  readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer. Of servers with the same
-  client address, the further ones take the next ports.";
+  it), localSessionsEnabled, DigestAuthenticationProvider.superDigest, and these system properties
+  of Apache's server: readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer. Of
+  servers with the same client address, the further ones take the next ports. As on Apache's
+  servers, readonlymode.enabled grants no session without localSessionsEnabled, except in 3.4.";
 
 /// Fills in the settings that no option has set.
 pub(super) fn complete(
@@ -41,6 +42,11 @@ pub(super) fn complete(
     config.apply(settings).map_err(invalid)?;
     if config.0.len() == count {
         return Err(invalid("it has no setting of a ZooKeeper server, such as clientPort".into()));
+    }
+    if settings.refuses_read_only_clients() {
+        context.note(format_args!(
+            "{name}: a read-only member grants no session without localSessionsEnabled=true"
+        ))?;
     }
     if !config.0.is_empty() {
         let keys: Vec<_> = config.0.into_keys().collect();
@@ -71,7 +77,12 @@ impl ZooCfg {
         set_if_unset(&mut to.sweep_interval, self.take("znode.container.checkIntervalMs", millis)?);
         let super_user = self.take("DigestAuthenticationProvider.superDigest", settings::secret)?;
         set_if_unset(&mut to.super_user, super_user);
-        to.read_only_mode |= self.take("readonlymode.enabled", flag)?.unwrap_or(false);
+        let read_only = self.take("readonlymode.enabled", flag)?.unwrap_or(false);
+        let local_sessions = self.take("localSessionsEnabled", flag)?.unwrap_or(false);
+        if read_only && !to.read_only_mode {
+            to.read_only_mode = true;
+            to.local_sessions = Some(local_sessions);
+        }
         to.min_session_timeout = self.take("minSessionTimeout", timeout)?.flatten();
         to.max_session_timeout = self.take("maxSessionTimeout", timeout)?.flatten();
         to.sync_limit = self.take("syncLimit", number)?;
@@ -141,15 +152,6 @@ fn with_distinct_ports(listed: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, Strin
         chosen.push(address);
     }
     Ok(chosen)
-}
-
-/// Whether a listener on one of `others` keeps `address` from being bound.
-fn is_taken(address: SocketAddr, others: &[SocketAddr]) -> bool {
-    let shares_host = |other: &SocketAddr| {
-        other.ip() == address.ip() || other.ip().is_unspecified() || address.ip().is_unspecified()
-    };
-    address.port() != 0
-        && others.iter().any(|other| other.port() == address.port() && shares_host(other))
 }
 
 fn set_if_unset<T>(setting: &mut Option<T>, value: Option<T>) {
