@@ -93,8 +93,8 @@ impl Member {
     ///
     /// For the [sync limit](super::Builder::sync_limit), it answers pings and reads with old data,
     /// while writes hang and the leader may expire its sessions. Then it closes its connections. An
-    /// isolated leader is replaced at that time. Until then it decides to expire the sessions of the
-    /// other members, whose pings it cannot hear.
+    /// isolated leader is replaced at that time. Until then it decides to expire the sessions of
+    /// the other members, whose pings it cannot hear.
     ///
     /// A write, a close or a handshake that hangs can take effect after its client has closed the
     /// connection:
@@ -115,8 +115,8 @@ impl Member {
     /// Makes this member the leader of a new epoch. As in any election, the members close their
     /// connections, and each session gets its whole timeout again. A single member has no epochs.
     ///
-    /// Until the epoch's first write, the followers report the old zxid. So they refuse a client that
-    /// has talked to the new leader.
+    /// Until the epoch's first write, the followers report the old zxid. So they refuse a client
+    /// that has talked to the new leader.
     pub fn elect(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.elect(self.id, now))
     }
