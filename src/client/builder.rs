@@ -172,7 +172,7 @@ impl ClientBuilder {
     ///
     /// Log lines begin with it, as in `client NAME, session 0x1000a: connected`, and
     /// [metrics](crate::Stats::prometheus) have it as a label. The client's threads are named
-    /// `zk-io NAME` and `zk-event NAME`, of which Linux shows the first 15 bytes.
+    /// `zk-io NAME`, `zk-event NAME` and so on, of which Linux shows the first 15 bytes.
     pub fn name(mut self, name: &str) -> Self {
         // A thread's name cannot contain a NUL.
         self.name = Some(name.replace('\0', ""));
@@ -180,8 +180,8 @@ impl ClientBuilder {
     }
 
     /// Sets the stack size, in bytes, of the [threads](crate::guide::embedding#threads) on which
-    /// the client calls callbacks and the logger. The minimum is 1 MiB. Defaults to the stack size
-    /// of [`std::thread`]. The setting also applies to
+    /// the client calls callbacks, monitors and the logger. The minimum is 1 MiB. Defaults to the
+    /// stack size of [`std::thread`]. The setting also applies to
     /// [`zk-recipes`](crate::recipes#the-shared-thread), but not to the recipes' other threads,
     /// such as the thread of a [`Latch`](crate::recipes::Latch).
     pub fn stack_size(mut self, bytes: usize) -> Self {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
-use crate::io::session_lease::{self, Loss};
+use crate::io::session_lease::Loss;
 use crate::session::state::SessionState;
 
 /// The condition of a client at one moment, from [`Client::health`].
@@ -61,10 +61,6 @@ impl Client {
             };
         }
         let (state, since) = shared.state_and_since();
-        let margin = session_lease::margin(shared.timeout());
-        let until = shared.lease_until();
-        let until = if shared.lease().loss().is_none() { until } else { None };
-        let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         let is_searching = matches!(state, SessionState::Connecting | SessionState::Disconnected);
         let outage = if is_searching { shared.outage() } else { None };
         let server = if state.is_connected() { shared.server() } else { None };
@@ -73,7 +69,7 @@ impl Client {
             since,
             session_id: shared.label.session_id(),
             server: server.map(|server| server.host),
-            sure_for: left.unwrap_or_default().saturating_sub(margin),
+            sure_for: shared.sure_for(),
             last_failure: outage.or_else(|| shared.failure()).map(|why| why.to_string()),
         }
     }

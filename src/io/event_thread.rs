@@ -89,7 +89,6 @@ fn run_with_repeat_interval(events: &Receiver<Event>, label: &Label, interval: D
             Event::Warn(line) => {
                 catch_panic(label, "logger", || client_log!(Warn, label, "{line}"))
             }
-            Event::Run(run) => catch_panic(label, "monitor", run),
             Event::Last => break,
         }
     }

@@ -32,7 +32,8 @@
 //! its end of the request queue: the `Drop` of each queued request answers that request, and later
 //! sends fail. The IO thread then queues [`handoff::event::Event::Last`] and ends. The event thread
 //! processes its queue up to that event and ends. No thread joins itself: a close on the event
-//! thread does not wait for the event thread.
+//! thread does not wait for the event thread. The [monitor thread](monitor::thread) ends in the
+//! same way.
 
 pub(crate) mod clean_ups;
 pub(crate) mod command;

@@ -22,10 +22,10 @@ use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::handoff::waiters::Waiters;
 use crate::io::handoff::wake_flag::WakeFlag;
 use crate::io::logging::Label;
-use crate::io::monitor::dispatch::Dispatcher;
+use crate::io::monitor::dispatch::{Dispatcher, is_inside_monitor};
 use crate::io::monitor::holding::Holdings;
 use crate::io::registry::Registry;
-use crate::io::session_lease::{Loss, SessionLease};
+use crate::io::session_lease::{self, Loss, SessionLease};
 use crate::io::task_queue::TaskQueue;
 use crate::security::Security;
 use crate::session::Request;
@@ -33,7 +33,7 @@ use crate::session::counters::Counters;
 use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 
-/// Shared by handles, watches, guards, the IO thread and the event thread.
+/// Shared by handles, watches, guards and the client's threads.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) requests: Sender<Command>,
@@ -93,6 +93,8 @@ pub(crate) struct Shared {
     /// Each channel is disconnected when its thread has ended.
     io_done: Receiver<()>,
     event_done: Receiver<()>,
+    /// `None` if the user has set no monitor.
+    pub(crate) monitor_done: Option<Receiver<()>>,
 }
 
 /// The server that the client is connected to.
@@ -159,6 +161,7 @@ impl Shared {
             lease_users: Arc::default(),
             io_done,
             event_done,
+            monitor_done: None,
         }
     }
 
@@ -264,8 +267,19 @@ impl Shared {
         }
     }
 
-    /// Publishes the connection's sequence number. Call this before the state is published, so that
-    /// a thread that sees the new state also sees the new number.
+    /// Returns how much longer locks are safe if no further reply arrives.
+    pub(crate) fn sure_for(&self) -> Duration {
+        match self.lease_until() {
+            Some(until) if self.lease().loss().is_none() => {
+                let left = until.saturating_duration_since(Instant::now());
+                left.saturating_sub(session_lease::margin(self.timeout()))
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// Called before the state is published, so a thread that sees a new connection also sees its
+    /// number.
     pub(crate) fn publish_connection(&self, number: u64) {
         self.connection_number.store(number, Ordering::Release);
     }
@@ -370,14 +384,18 @@ impl Shared {
         std::ptr::from_ref(self).addr()
     }
 
-    /// Waits until the IO thread has ended. If `events_too` is true, also waits for the event
-    /// thread. Returns false at `deadline`.
+    /// Waits until the IO thread has ended, and with `events_too` also the event thread and the
+    /// monitor thread. Returns false at `deadline`.
     pub(crate) fn wait_ended(&self, deadline: Instant, events_too: bool) -> bool {
         use crossbeam_channel::RecvTimeoutError::Timeout;
-        if self.io_done.recv_deadline(deadline) == Err(Timeout) {
-            return false;
+        let ends = |done: &Receiver<()>| done.recv_deadline(deadline) != Err(Timeout);
+        if !events_too {
+            return ends(&self.io_done);
         }
-        !events_too || self.event_done.recv_deadline(deadline) != Err(Timeout)
+        // A monitor may run on the monitor thread, which cannot wait for itself.
+        ends(&self.io_done)
+            && ends(&self.event_done)
+            && (is_inside_monitor() || self.monitor_done.as_ref().is_none_or(ends))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Starts a client's IO thread and event thread.
+//! Starts a client's IO thread, its event thread, and the thread for its monitors.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,6 +13,7 @@ use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::io_thread::{IoThread, MIN_REPORTED_BYTES, Setup};
 use crate::io::logging::client_log;
 use crate::io::monitor::dispatch::{Dispatcher, forward_from_this_thread};
+use crate::io::monitor::thread::{self as monitor_thread, Sampler};
 use crate::io::shared::Shared;
 use crate::session::state::SessionState;
 
@@ -48,8 +49,16 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let label = setup.label.clone();
     label.set_session_id(setup.session_to_attach.as_ref().map_or(0, |session| session.id));
     let monitors = Arc::new(std::mem::take(&mut setup.monitors));
+    let mut monitor_channels = None;
     if !monitors.is_empty() {
-        shared.monitor = Some(Dispatcher::new(&monitors, events.clone(), label.clone()));
+        let (messages, message_queue) = unbounded();
+        let (monitor_alive, monitor_done) = crossbeam_channel::bounded::<()>(0);
+        let dispatcher = Dispatcher::new(&monitors, messages, label.clone());
+        // On this thread, so that the metrics exist when the caller gets its client.
+        dispatcher.report(Sampler::default().sample(&shared));
+        shared.monitor = Some(dispatcher);
+        shared.monitor_done = Some(monitor_done);
+        monitor_channels = Some((message_queue, monitor_alive));
     }
     shared.label = label.clone();
     let shared = Arc::new(shared);
@@ -67,15 +76,29 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     for listener in std::mem::take(&mut setup.listeners) {
         let _ = events.send(Event::Listen(ListenerId(shared.next_id()), listener));
     }
+    let mut monitor = None;
+    if let Some((message_queue, monitor_alive)) = monitor_channels {
+        let monitors = monitors.clone();
+        let shared = shared.clone();
+        monitor = Some(thread_builder("zk-monitor").spawn(move || {
+            monitor_thread::run(&message_queue, &monitors, &shared);
+            event_thread::catch_panic(&shared.label, "drop of a monitor", move || drop(monitors));
+            drop(message_queue);
+            drop(monitor_alive);
+        })?);
+    }
     let event = thread_builder("zk-event").spawn(move || {
         event_thread::run(&event_queue, &label);
         event_thread::catch_panic(&label, "drop of a monitor", move || drop(monitors));
         drop(event_queue);
         drop(event_alive);
-    })?;
+    });
+    let event = match event {
+        Ok(event) => event,
+        Err(error) => return Err(abort_start(&shared, monitor, error)),
+    };
     let io_thread = IoThread::new(setup, poll, queue, shared.clone());
     let spawned = thread_builder("zk-io").spawn({
-        let events = events.clone();
         let shared = shared.clone();
         move || {
             let mut io_thread = io_thread;
@@ -97,16 +120,33 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             }
             // Requests that are still queued or in flight are answered by their `Drop`.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(io_thread)));
-            let _ = events.send(Event::Last);
+            send_last(&shared);
             drop(io_alive);
         }
     });
     match spawned {
         Ok(io) => Ok((shared, Threads { io, event })),
-        Err(error) => {
-            let _ = events.send(Event::Last);
-            let _ = event.join();
-            Err(error)
-        }
+        Err(error) => Err(abort_start(&shared, monitor.into_iter().chain([event]), error)),
+    }
+}
+
+/// Ends the threads that were `started` before `error`, and returns the error.
+fn abort_start(
+    shared: &Shared,
+    started: impl IntoIterator<Item = JoinHandle<()>>,
+    error: io::Error,
+) -> io::Error {
+    send_last(shared);
+    for thread in started {
+        let _ = thread.join();
+    }
+    error
+}
+
+/// Lets the event thread and the monitor thread end when they have processed their queues.
+fn send_last(shared: &Shared) {
+    let _ = shared.events.send(Event::Last);
+    if let Some(monitor) = &shared.monitor {
+        monitor.end();
     }
 }

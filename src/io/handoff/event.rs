@@ -34,8 +34,6 @@ pub(crate) enum Event {
     Repeat(Box<dyn FnMut() -> bool + Send>),
     /// A warning from a background request, logged on the event thread.
     Warn(String),
-    /// Call the monitors on behalf of a thread that must not run user code.
-    Run(Box<dyn FnOnce() + Send>),
     /// The last event: the event thread ends.
     Last,
 }
@@ -56,7 +54,6 @@ impl std::fmt::Debug for Event {
             Self::State(..) => "State",
             Self::Repeat(..) => "Repeat",
             Self::Warn(..) => "Warn",
-            Self::Run(..) => "Run",
             Self::Last => "Last",
         };
         f.write_str(name)

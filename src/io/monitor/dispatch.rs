@@ -9,20 +9,32 @@ use crossbeam_channel::Sender;
 
 use crate::error::{Error, Result};
 use crate::io::event_thread::catch_panic;
-use crate::io::handoff::event::Event;
 use crate::io::logging::Label;
 use crate::io::monitor::{Monitor, RequestEvent, SessionEvent, outcome_of};
 use crate::session::state::SessionState;
 
-/// The event thread owns the monitors. So they are dropped when the client ends, even if they hold
-/// a client handle, and never on the IO thread.
+/// The event thread and the monitor thread own the monitors together. So the monitors are dropped
+/// when the client ends, even if they hold a client handle, and never on the IO thread.
 pub(crate) type Monitors = Vec<Box<dyn Monitor>>;
+
+/// What the [monitor thread](super::thread) receives.
+pub(crate) enum Message {
+    Report(Box<QueuedReport>),
+    /// The IO thread has ended, and the monitor thread ends too.
+    Last,
+}
+
+/// Reports one event to one monitor.
+type Report<'a> = dyn Fn(&dyn Monitor, ClientName<'_>) + 'a;
+
+/// A [`Report`] for another thread.
+type QueuedReport = dyn Fn(&dyn Monitor, ClientName<'_>) + Send;
 
 /// Reports events to the monitors of a client. Only a client with monitors has a dispatcher.
 #[derive(Clone)]
 pub(crate) struct Dispatcher {
     monitors: Weak<Monitors>,
-    events: Sender<Event>,
+    messages: Sender<Message>,
     pub(crate) label: Arc<Label>,
 }
 
@@ -31,7 +43,7 @@ pub(crate) struct Dispatcher {
 enum DispatchMode {
     /// Call the monitors.
     Call,
-    /// Pass the event to the event thread, because this thread must not run user code.
+    /// Pass the event to the monitor thread, because this thread must not run user code.
     Forward,
     /// Drop the event, because this thread is inside a monitor and would recurse.
     Skip,
@@ -41,15 +53,41 @@ thread_local! {
     static DISPATCH_MODE: Cell<DispatchMode> = const { Cell::new(DispatchMode::Call) };
 }
 
-/// Makes the current thread forward its monitor events to the event thread. Call this on a thread
-/// that must not run user code.
+/// Marks the current thread as one that must not run user code. The monitor thread reports its
+/// events.
 pub(crate) fn forward_from_this_thread() {
     DISPATCH_MODE.set(DispatchMode::Forward);
 }
 
+/// Marks the current thread as one that runs nothing but monitors.
+pub(super) fn skip_on_this_thread() {
+    DISPATCH_MODE.set(DispatchMode::Skip);
+}
+
+/// Whether the caller is a monitor, or the drop of a monitor.
+pub(crate) fn is_inside_monitor() -> bool {
+    DISPATCH_MODE.get() == DispatchMode::Skip
+}
+
+/// Calls `report` with each monitor, on this thread.
+pub(super) fn call_each(monitors: &Monitors, label: &Label, report: &Report<'_>) {
+    for monitor in monitors {
+        catch_panic(label, "monitor", || report(&**monitor, label.name.as_deref()));
+    }
+}
+
 impl Dispatcher {
-    pub(crate) fn new(monitors: &Arc<Monitors>, events: Sender<Event>, label: Arc<Label>) -> Self {
-        Self { monitors: Arc::downgrade(monitors), events, label }
+    pub(crate) fn new(
+        monitors: &Arc<Monitors>,
+        messages: Sender<Message>,
+        label: Arc<Label>,
+    ) -> Self {
+        Self { monitors: Arc::downgrade(monitors), messages, label }
+    }
+
+    /// Ends the monitor thread, after the events so far.
+    pub(crate) fn end(&self) {
+        let _ = self.messages.send(Message::Last);
     }
 
     /// Reports the result of a request that began at `started`.
@@ -93,9 +131,8 @@ impl Dispatcher {
         });
     }
 
-    /// Calls `report` with each monitor: on this thread if it may run user code, and otherwise on
-    /// the event thread.
-    pub(super) fn report(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
+    /// Calls `report` with each monitor, on this thread if that is allowed.
+    pub(crate) fn report(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
         if DISPATCH_MODE.get() == DispatchMode::Forward {
             self.forward(report)
         } else {
@@ -103,24 +140,19 @@ impl Dispatcher {
         }
     }
 
-    /// Calls `report` with each monitor, on the event thread.
+    /// Calls `report` with each monitor, on the monitor thread.
     pub(super) fn forward(&self, report: impl Fn(&dyn Monitor, ClientName<'_>) + Send + 'static) {
-        let dispatcher = self.clone();
-        let _ = self.events.send(Event::Run(Box::new(move || dispatcher.call(&report))));
+        let _ = self.messages.send(Message::Report(Box::new(report)));
     }
 
-    fn call(&self, report: &dyn Fn(&dyn Monitor, ClientName<'_>)) {
+    fn call(&self, report: &Report<'_>) {
         let Some(monitors) = self.monitors.upgrade() else { return };
         let before = DISPATCH_MODE.replace(DispatchMode::Skip);
         if before == DispatchMode::Call {
-            for monitor in monitors.iter() {
-                catch_panic(&self.label, "monitor", || {
-                    report(&**monitor, self.label.name.as_deref())
-                });
-            }
+            call_each(&monitors, &self.label, report);
         }
-        // If the event thread has ended meanwhile, this is the last reference, and its drop runs
-        // user code.
+        // If the client's threads have ended meanwhile, this is the last reference, and its drop
+        // runs user code.
         catch_panic(&self.label, "drop of a monitor", move || drop(monitors));
         DISPATCH_MODE.set(before);
     }

@@ -61,7 +61,7 @@ impl Holding {
         Some(self.acquired_at.elapsed())
     }
 
-    /// Reports the loss on the event thread, because the caller may hold a mutex.
+    /// Reports the loss on the monitor thread, because the caller may hold a mutex.
     pub(crate) fn lose(&self, loss: Loss) {
         if let Some(held) = self.end() {
             // If the session is lost too, report that loss: it also deletes the node, so it is the

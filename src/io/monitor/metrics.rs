@@ -1,8 +1,11 @@
 //! The monitor for the crate `metrics`.
 
-use metrics::{Label, counter, gauge, histogram};
+use metrics::{
+    Label, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
 
-use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent};
+use crate::io::monitor::{Gauges, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent};
+use crate::session::counters::{OPERATIONS, RequestOutcome};
 use crate::session::state::SessionState;
 
 /// A [`Monitor`] that records to the recorder of the crate [`metrics`](https://docs.rs/metrics),
@@ -13,14 +16,27 @@ use crate::session::state::SessionState;
 /// | `zookeeper_requests_total` | counter | `op`, `outcome` | [requests](RequestEvent) |
 /// | `zookeeper_request_duration_seconds` | histogram | `op` | [`took`](RequestEvent::took) |
 /// | `zookeeper_connected` | gauge | | 1 while connected to a server with a quorum, else 0 |
+/// | `zookeeper_ready` | gauge | | 1 if [ready](crate::Health::is_ready), else 0 |
+/// | `zookeeper_callbacks_waiting` | gauge | | [`callbacks_waiting`](crate::Stats::callbacks_waiting) |
 /// | `zookeeper_connects_total` | counter | | connections that were established |
 /// | `zookeeper_disconnects_total` | counter | | connections that ended |
 /// | `zookeeper_expiries_total` | counter | | sessions that expired |
+/// | `zookeeper_losses_total` | counter | | [`losses`](crate::Stats::losses) |
 /// | `zookeeper_recipe_changes_total` | counter | `recipe`, `change` | [changes of locks](RecipeEvent) |
 /// | `zookeeper_recipe_wait_seconds` | histogram | `recipe` | how long a lock was awaited, acquired or not |
 /// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long a lock was held |
 ///
+/// Each series that the [alarms](crate::guide::monitoring#alarms) need exists as soon as the client
+/// has started, even during an outage: the metrics without labels, the requests with the outcome
+/// `unknown`, the durations of writes, and the change `lost`. The other series appear with their
+/// first event.
+///
+/// `zookeeper_ready`, `zookeeper_callbacks_waiting` and `zookeeper_losses_total` are updated once a
+/// second, also while a callback blocks. They and the first values come from no event. So pass this
+/// monitor to the builder itself, or in an `Arc`, and not inside a monitor of your own.
+///
 /// If the client has a [name](crate::ClientBuilder::name), each metric also has the label `client`.
+/// Give several clients different names, or they overwrite each other's gauges.
 /// [`Stats::prometheus`](crate::Stats::prometheus) uses some of the same names, so export only one
 /// of the two. `Stats` measures requests at the connection, and this monitor measures them at their
 /// callers.
@@ -73,6 +89,54 @@ impl Monitor for MetricsMonitor {
             RecipeChange::Released | RecipeChange::Lost(_) => "zookeeper_recipe_hold_seconds",
         };
         histogram!(name, labels(event.client, &[recipe])).record(event.duration);
+    }
+
+    fn sampled_gauges(&self, client: Option<&str>, gauges: &Gauges) {
+        // Repeated each time, because the program may install its recorder after the client has
+        // started, and an exporter may remove idle series.
+        describe();
+        register(client);
+        gauge!("zookeeper_connected", labels(client, &[])).set(u8::from(gauges.is_connected));
+        gauge!("zookeeper_ready", labels(client, &[])).set(u8::from(gauges.is_ready));
+        gauge!("zookeeper_callbacks_waiting", labels(client, &[]))
+            .set(gauges.callbacks_waiting as f64);
+        counter!("zookeeper_losses_total", labels(client, &[])).increment(gauges.new_losses);
+    }
+}
+
+fn describe() {
+    describe_counter!("zookeeper_requests_total", "Requests that have ended.");
+    describe_histogram!("zookeeper_request_duration_seconds", "Time until a result was taken.");
+    describe_gauge!("zookeeper_connected", "1 if connected to a server with a quorum.");
+    describe_gauge!("zookeeper_ready", "1 if connected and sure of the session.");
+    describe_gauge!("zookeeper_callbacks_waiting", "Tasks that wait for the event thread.");
+    describe_counter!("zookeeper_connects_total", "Connections that were established.");
+    describe_counter!("zookeeper_disconnects_total", "Established connections that ended.");
+    describe_counter!("zookeeper_expiries_total", "Sessions that expired.");
+    describe_counter!("zookeeper_losses_total", "Times that the session's locks were lost.");
+    describe_counter!("zookeeper_recipe_changes_total", "Changes of locks and leaderships.");
+    describe_histogram!("zookeeper_recipe_wait_seconds", "Time for which a lock was awaited.");
+    describe_histogram!("zookeeper_recipe_hold_seconds", "Time for which a lock was held.");
+}
+
+/// Creates the series that alarms need before their first event. Prometheus sees no increase in a
+/// counter that begins at 1.
+fn register(client: Option<&str>) {
+    for name in
+        ["zookeeper_connects_total", "zookeeper_disconnects_total", "zookeeper_expiries_total"]
+    {
+        counter!(name, labels(client, &[])).increment(0);
+    }
+    let unknown = ("outcome", RequestOutcome::Unknown.name());
+    for op in OPERATIONS {
+        counter!("zookeeper_requests_total", labels(client, &[("op", op), unknown])).increment(0);
+    }
+    for op in ["commit", "create", "delete", "set_acl", "set_data"] {
+        let _ = histogram!("zookeeper_request_duration_seconds", labels(client, &[("op", op)]));
+    }
+    for recipe in ["election", "lock", "read_lock", "semaphore", "write_lock"] {
+        let lost = [("recipe", recipe), ("change", "lost")];
+        counter!("zookeeper_recipe_changes_total", labels(client, &lost)).increment(0);
     }
 }
 

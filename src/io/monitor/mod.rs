@@ -3,12 +3,14 @@
 //! | question | file |
 //! |---|---|
 //! | on which thread is a monitor called? | [`dispatch`] |
+//! | who reports for the client's own threads, and who reads the gauges? | [`thread`] |
 //! | when does a lock count as released or lost? | [`holding`]; the recipes' side: `client/hold_report.rs` |
 
 pub(crate) mod dispatch;
 pub(crate) mod holding;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
+pub(crate) mod thread;
 #[cfg(feature = "tracing")]
 pub(crate) mod tracing;
 
@@ -47,10 +49,11 @@ use crate::session::state::SessionState;
 ///
 /// # Threads
 /// A monitor is never called on the IO thread, so a slow monitor cannot make the session expire. It
-/// is called on the thread that takes a result or acquires a lock, and delays that thread. The
-/// event thread reports the states of the session, the losses that no caller has noticed, and the
-/// work that the client does in the background. These events wait in memory while the event thread
-/// is busy. Several threads can call a monitor at once, and the events of different threads have no
+/// is called on the thread that takes a result or acquires a lock, and delays that thread. A client
+/// with monitors has one more thread, `zk-monitor`. That thread reports the states of the session,
+/// the losses that no caller has noticed, and the work that the client does in the background. So a
+/// callback that blocks does not delay these events; they wait in memory only while a monitor is
+/// busy. Several threads can call a monitor at once, and the events of different threads have no
 /// order.
 ///
 /// A panic is caught and logged. A monitor should not call the client or its recipes; such calls
@@ -77,6 +80,13 @@ pub trait Monitor: Send + Sync + 'static {
     fn recipe(&self, event: &RecipeEvent<'_>) {
         let _ = event;
     }
+
+    /// Called when the client starts, then once a second, and after its last state. It exists for
+    /// `MetricsMonitor`, and is no public API: a program reads [`Stats`](crate::Stats).
+    #[doc(hidden)]
+    fn sampled_gauges(&self, client: Option<&str>, gauges: &Gauges) {
+        let _ = (client, gauges);
+    }
 }
 
 /// Lets you keep a reference to a monitor, or use one monitor for several clients.
@@ -92,6 +102,25 @@ impl<M: Monitor + ?Sized> Monitor for Arc<M> {
     fn recipe(&self, event: &RecipeEvent<'_>) {
         (**self).recipe(event);
     }
+
+    fn sampled_gauges(&self, client: Option<&str>, gauges: &Gauges) {
+        (**self).sampled_gauges(client, gauges);
+    }
+}
+
+/// The figures of a client that change without an event. The crate does not export this type.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Gauges {
+    /// Whether the client is connected to a server with a quorum.
+    pub is_connected: bool,
+    /// See [`Health::is_ready`](crate::Health::is_ready).
+    pub is_ready: bool,
+    /// See [`Stats::callbacks_waiting`](crate::Stats::callbacks_waiting).
+    pub callbacks_waiting: usize,
+    /// The increase of [`Stats::losses`](crate::Stats::losses) since the previous call. Clients
+    /// with the same name share one counter, so each client adds only its own part.
+    pub new_losses: u64,
 }
 
 /// The result of one request; see [`Monitor::request`]. It contains no data of nodes.

@@ -14,8 +14,10 @@ mod four_letter_words;
 mod host_lists;
 mod limits;
 mod merging;
-#[cfg(any(feature = "metrics", feature = "tracing"))]
-mod monitor_features;
+#[cfg(feature = "metrics")]
+mod monitor_metrics;
+#[cfg(feature = "tracing")]
+mod monitor_tracing;
 mod monitors;
 mod operations;
 mod paths;

@@ -1,5 +1,6 @@
 //! Which events a `Monitor` gets, and on which thread.
 
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -111,7 +112,7 @@ fn request_is_reported_where_its_result_is_taken() {
     zk.delete_guaranteed("/a", Version::Any).unwrap_err();
     eventually("both are reported", patience(), || events.requests.lock().unwrap().len() == 2);
     events.requests.lock().unwrap().sort();
-    events.expect_requests(&["delete /a ok zk-event", "delete /a unknown here"]);
+    events.expect_requests(&["delete /a ok zk-monitor", "delete /a unknown here"]);
 }
 
 #[test]
@@ -126,15 +127,57 @@ fn states_name_their_session_and_server_also_at_an_expiry() {
     let (old, new, server) = (session.id(), zk.session_id(), proxy.connect_string());
     zk.close_timeout(patience()).unwrap();
     let expected = [
-        format!("connected {old} {server} false zk-event"),
-        format!("disconnected {old} {server} true zk-event"),
-        format!("expired {old} - false zk-event"),
-        "connecting 0 - false zk-event".to_owned(),
-        format!("connected {new} {server} false zk-event"),
-        format!("closed {new} - false zk-event"),
+        format!("connected {old} {server} false zk-monitor"),
+        format!("disconnected {old} {server} true zk-monitor"),
+        format!("expired {old} - false zk-monitor"),
+        "connecting 0 - false zk-monitor".to_owned(),
+        format!("connected {new} {server} false zk-monitor"),
+        format!("closed {new} - false zk-monitor"),
     ];
     assert_eq!(*events.states.lock().unwrap(), expected);
     assert_eq!(Arc::strong_count(&events), 1, "the closed client has dropped its monitor");
+}
+
+#[test]
+fn states_and_losses_are_reported_while_a_callback_blocks() {
+    use RecipeChange::{Acquired, Lost};
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let events = Arc::<Events>::default();
+    let (zk, session) = doomed(|| through(&proxy, &chroot).monitor(events.clone()));
+    let guard = Lock::new(&zk, "/l").unwrap().acquire().unwrap();
+    let (_unblock, blocked) = channel::<()>();
+    zk.submit_with(op::Exists::new("/"), move |_| _ = blocked.recv()).unwrap();
+    // Replies arrive in order, so the callback is queued when this call returns.
+    zk.sync("/").unwrap();
+    expire(&proxy, chroot.server(), &session);
+    eventually("the expiry is reported", patience(), || {
+        events.states.lock().unwrap().iter().any(|line| line.starts_with("expired"))
+    });
+    let loss = guard.session().wait_lost(patience()).unwrap();
+    events.expect("lock /l", &[Acquired, Lost(loss)]);
+}
+
+#[test]
+fn monitor_that_closes_its_client_does_not_wait_for_itself() {
+    struct Closer(Mutex<Option<Client>>, Sender<bool>);
+    impl Monitor for Closer {
+        fn session(&self, _: &SessionEvent<'_>) {
+            let zk = self.0.lock().unwrap().take();
+            if let Some(zk) = zk {
+                self.1.send(zk.close_timeout(Duration::from_secs(3600)).is_ok()).unwrap();
+            }
+        }
+    }
+    let chroot = fresh_chroot();
+    let proxy = Proxy::start(chroot.server().address());
+    let (sender, closed) = channel();
+    let closer = Arc::new(Closer(Mutex::default(), sender));
+    proxy.refuse();
+    let zk = through(&proxy, &chroot).monitor(closer.clone()).start().unwrap();
+    *closer.0.lock().unwrap() = Some(zk);
+    proxy.accept();
+    assert_eq!(closed.recv_timeout(patience()), Ok(true));
 }
 
 #[test]
