@@ -5,14 +5,18 @@ use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent, RequestEvent, Sessi
 /// A [`Monitor`] that emits events of the crate [`tracing`](https://docs.rs/tracing). Requires the
 /// feature `tracing`.
 ///
-/// | target | level | fields besides `client` and `session` |
-/// |---|---|---|
-/// | `zookeeper_blocking::request` | debug | `op`, `path`, `outcome`, `error`, `seconds` |
-/// | `zookeeper_blocking::session` | info | `state`, `server`, `reason` |
-/// | `zookeeper_blocking::recipe` | info; warn for a loss | `recipe`, `path`, `fence`, `change`, `loss`, `seconds` |
+/// | target | level | message | fields besides `client` and `session` |
+/// |---|---|---|---|
+/// | `zookeeper_blocking::request` | debug | `ZooKeeper request` | `op`, `path`, `outcome`, `error`, `seconds` |
+/// | `zookeeper_blocking::session` | info | `ZooKeeper session` | `state`, `server`, `reason` |
+/// | `zookeeper_blocking::recipe` | info; warn for a loss | `ZooKeeper recipe` | `recipe`, `path`, `fence`, `change`, `loss`, `seconds` |
 ///
 /// The events of a blocking call are emitted on its thread, so they belong to the caller's current
 /// span. That includes the requests that a recipe makes for the call. The monitor opens no spans.
+///
+/// With `tracing-opentelemetry`, the message is the name of the span's event. No event changes the
+/// status of the span, because the client and its callers expect many errors, such as a node that
+/// exists already.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, TracingMonitor};
@@ -33,6 +37,8 @@ impl TracingMonitor {
 
 impl Monitor for TracingMonitor {
     fn request(&self, event: &RequestEvent<'_>) {
+        // The bridge to OpenTelemetry marks the span as failed at an event that has the field
+        // `error` and no message.
         tracing::debug!(
             target: "zookeeper_blocking::request",
             client = event.client,
@@ -42,6 +48,7 @@ impl Monitor for TracingMonitor {
             outcome = event.outcome.name(),
             error = event.error.map(tracing::field::display),
             seconds = event.took.as_secs_f64(),
+            "ZooKeeper request",
         );
     }
 
@@ -53,6 +60,7 @@ impl Monitor for TracingMonitor {
             state = %event.state,
             server = event.server,
             reason = event.reason,
+            "ZooKeeper session",
         );
     }
 
@@ -70,6 +78,7 @@ impl Monitor for TracingMonitor {
                     change = event.change.name(),
                     $(loss = %$loss,)?
                     seconds = event.duration.as_secs_f64(),
+                    "ZooKeeper recipe",
                 )
             };
         }
