@@ -331,6 +331,12 @@ impl ClientBuilder {
     /// A heartbeat is sent every eighth of the session timeout (1.25 s by default), and at least
     /// every 10 s. A `sync` writes nothing to the log, but the client's later requests wait for its
     /// reply. The [guide](crate::guide::performance) has its cost for the leader.
+    ///
+    /// A server with `zookeeper.throttled_op_wait_time` (off by default) refuses requests that have
+    /// waited that long, including a `sync`, but no ping. The client repeats a refused heartbeat at
+    /// once, and then with a backoff of up to an eighth of the interval. If the server refuses all
+    /// of them for 5/8 of the session timeout, guards report
+    /// [`Loss::Silence`](crate::Loss::Silence).
     pub fn sync_heartbeats(mut self, sync: bool) -> Self {
         self.sync_heartbeats = sync;
         self

@@ -26,8 +26,9 @@ pub struct Health {
     /// [`Session::deadline`](crate::Session::deadline). Zero if they are lost, or if there is no
     /// session.
     pub sure_for: Duration,
-    /// While the client looks for a server: how the last attempt at each host ended. At other
-    /// times: why the client last lost a connection or a session, even if it has recovered since.
+    /// While the client looks for a server: what became of the last attempt at each host. Otherwise
+    /// why it last lost a connection or a session, even if it has recovered since. Locks that were
+    /// lost by throttled heartbeats count too.
     pub last_failure: Option<String>,
 }
 

@@ -36,6 +36,10 @@ pub enum Loss {
     /// No server has confirmed the session for its timeout, minus a margin: none replied, or the
     /// one that did was cut off from the leader. The servers may have expired the session, and this
     /// client cannot know.
+    ///
+    /// An overloaded server that [throttles](crate::ClientBuilder::sync_heartbeats) each heartbeat
+    /// causes this loss too. Then the log and [`Health::last_failure`](crate::Health::last_failure)
+    /// name that cause.
     #[error("no server replied within the session timeout")]
     Silence,
     /// The guard's node is gone although its session is valid: somebody has deleted it, or the

@@ -84,7 +84,7 @@ pub(crate) struct Shared {
     server: Mutex<Option<ConnectedServer>>,
     /// Why there is no connection, for the errors of calls. `None` if no host has failed.
     outage_reason: Mutex<Option<Arc<str>>>,
-    /// Why the client last lost a connection or a session.
+    /// Why the client last lost a connection, a session or its locks.
     last_failure: Mutex<Option<Arc<str>>>,
     /// The lease of the current session. While there is no session, this is an ended lease.
     lease: Mutex<Arc<SessionLease>>,

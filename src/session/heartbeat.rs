@@ -6,9 +6,14 @@
 //! do not replace the heartbeat, because ClickHouse Keeper does not renew a session for reads. The
 //! connection counts as dead after 2T/3 without a received byte, busy or idle. The last third is
 //! left to reach another server before the session expires.
+//!
+//! An overloaded server may throttle a `sync`, though never a ping. A throttled heartbeat is
+//! repeated at once, and then with a backoff of at most T/64.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
+
+use crate::backoff::Backoff;
 
 /// The timers of one connection. They read no clock, and use only the `now` that is passed in.
 #[derive(Clone, Debug)]
@@ -20,7 +25,10 @@ pub(crate) struct Heartbeat {
     max_time_without_progress: Duration,
     last_read: Instant,
     next_ping: Instant,
-    /// The time at which a whole frame, or a large part of a frame, last arrived.
+    /// The delay before the next heartbeat, if the server throttles a heartbeat now.
+    retry_delay: Duration,
+    /// The time at which a whole frame, or a large part of a frame, last arrived, and the number of
+    /// bytes since then.
     last_progress: Instant,
     /// The number of bytes that have arrived since `last_progress`.
     partial_frame_bytes: usize,
@@ -39,6 +47,7 @@ impl Heartbeat {
             max_time_without_progress: timeout * 2,
             last_read: now,
             next_ping: now + ping_interval,
+            retry_delay: Duration::ZERO,
             last_progress: now,
             partial_frame_bytes: 0,
             unanswered_pings: VecDeque::new(),
@@ -75,6 +84,19 @@ impl Heartbeat {
     pub(crate) fn on_ping_sent(&mut self, now: Instant) {
         self.unanswered_pings.push_back(now);
         self.restart_interval(now);
+    }
+
+    /// Notes that the server has throttled a heartbeat. The backoff keeps the repetitions from
+    /// adding much to the server's load.
+    pub(crate) fn on_throttled(&mut self, now: Instant) {
+        self.next_ping = self.next_ping.min(now + self.retry_delay);
+        let backoff = Backoff::new(self.ping_interval / 64, self.ping_interval / 8);
+        self.retry_delay = backoff.after(self.retry_delay);
+    }
+
+    /// Notes that the server has answered a `sync` heartbeat without throttling it.
+    pub(crate) fn on_not_throttled(&mut self) {
+        self.retry_delay = Duration::ZERO;
     }
 
     /// Notes the reply to the oldest ping, and returns the time at which that ping was written.

@@ -28,8 +28,10 @@ pub(crate) enum Owner<T> {
     User(T),
     /// SetWatches. If the server refuses it, the client's watches are not restored.
     SetWatches,
-    /// removeWatches and heartbeats, whose replies change nothing but the lease.
+    /// removeWatches, whose reply changes nothing but the lease.
     Housekeeping,
+    /// The `sync` that is sent in place of a ping.
+    Heartbeat,
     /// The `sync` that precedes the requests of a renewed session.
     CatchUp,
     /// The getEphemerals that measures the total size of the session's ephemeral paths.

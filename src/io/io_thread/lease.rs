@@ -44,16 +44,23 @@ impl IoThread {
     pub(super) fn end_lease(&mut self, loss: Loss) {
         if let Some(lease) = self.lease.take() {
             if loss == Loss::Silence {
-                client_log!(
-                    Warn,
-                    self.shared.label,
-                    "no reply for the session timeout: locks are considered lost"
-                );
+                self.report_silence();
             }
             // A caller may have recorded another loss first.
             let loss = lease.0.lose(loss);
             self.shared.counters.losses.add((loss != Loss::Closed).into());
             self.shared.holdings.lose_all(loss);
         }
+    }
+
+    /// Says why no server has confirmed the session. [`Loss::Silence`] stands for each cause.
+    fn report_silence(&self) {
+        let mut why = "no reply for the session timeout";
+        if self.machine.is_throttled() {
+            why = "the server is overloaded, and has throttled the heartbeats";
+            // The connection stays, so no other failure explains the loss.
+            self.shared.publish_failure(why);
+        }
+        client_log!(Warn, self.shared.label, "{why}: locks are considered lost");
     }
 }

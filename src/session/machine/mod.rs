@@ -128,8 +128,9 @@ pub(crate) struct Machine<T, W> {
     first_timeout: Option<Duration>,
     /// The send time of the latest request whose reply has extended the lease.
     lease_start: Option<Instant>,
-    /// If true, only replies that involve the leader extend the lease, and the heartbeat is a
-    /// `sync` instead of a ping.
+    /// The time at which the latest throttled heartbeat was sent.
+    throttled_at: Option<Instant>,
+    /// Whether only replies of the leader extend the lease, and the heartbeat is a `sync`.
     pub(crate) needs_leader: bool,
     /// Whether the session may have ended before its timeout: a server has reported the session
     /// expired, or was asked to close it. Only an accepted handshake proves that the session is
@@ -170,6 +171,7 @@ impl<T, W: Clone> Machine<T, W> {
             negotiated_timeout: options.timeout,
             first_timeout: None,
             lease_start: None,
+            throttled_at: None,
             needs_leader: false,
             may_have_ended: false,
             auths: Vec::new(),
@@ -241,6 +243,11 @@ impl<T, W: Clone> Machine<T, W> {
             return None;
         }
         self.lease_start.map(|from| from + self.negotiated_timeout)
+    }
+
+    /// Whether a server has throttled a heartbeat since the lease was last extended.
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.throttled_at > self.lease_start
     }
 
     /// Whether a server has reported the session expired, or was asked to end it, and no server has
@@ -457,7 +464,7 @@ impl<T, W: Clone> Machine<T, W> {
             _ if link.heartbeat.is_dead(now) => return Err("the server does not respond"),
             _ if !link.heartbeat.is_ping_due(now) => {}
             LinkPhase::Serving if self.needs_leader && !link.read_only => {
-                send_sync(link, Owner::Housekeeping, now);
+                send_sync(link, Owner::Heartbeat, now);
                 link.heartbeat.restart_interval(now);
             }
             _ => {

@@ -315,6 +315,10 @@ impl<T, W: Clone> Machine<T, W> {
                 )))
             }
             Owner::Housekeeping => self.check_reply(sent.op, header.err, body),
+            Owner::Heartbeat => {
+                self.on_heartbeat_reply(header.err, at, now);
+                self.check_reply(sent.op, header.err, body)
+            }
             Owner::CatchUp => self.on_caught_up(header, now, effects),
             Owner::Ephemerals => {
                 self.on_ephemerals(body.len(), effects);
@@ -335,6 +339,17 @@ impl<T, W: Clone> Machine<T, W> {
                 Err(protocol_error(&format!("the server refused to close the session: {why}")))
             }
             Owner::CloseSession => Err(Disconnect::Closed),
+        }
+    }
+
+    /// Handles the reply to a `sync` heartbeat that was sent at `sent`.
+    fn on_heartbeat_reply(&mut self, code: i32, sent: Instant, now: Instant) {
+        let Some(link) = &mut self.link else { return };
+        if Code::from_raw(code) == Code::ThrottledOp {
+            self.throttled_at = Some(sent);
+            link.heartbeat.on_throttled(now);
+        } else {
+            link.heartbeat.on_not_throttled();
         }
     }
 

@@ -8,6 +8,7 @@ mod expiry;
 mod heartbeats;
 mod late;
 mod saving_sessions;
+mod throttling;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::channel;

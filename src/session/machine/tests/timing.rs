@@ -275,3 +275,24 @@ fn timeout_never_exceeds_the_one_that_the_session_was_created_with() {
         assert_eq!(fixture.machine.deadline(), Some(fixture.now + ms(counts) / 8));
     }
 }
+
+#[test]
+fn throttled_heartbeat_is_repeated_at_once_and_then_with_a_backoff() {
+    let mut fixture = Fixture::serving();
+    fixture.machine.needs_leader = true;
+    // Answers the next heartbeat, and returns the milliseconds until the heartbeat after it.
+    let mut answer = |code: Code| {
+        fixture.now = fixture.machine.deadline().unwrap();
+        fixture.machine.tick(fixture.now).unwrap();
+        let sent = fixture.wrote();
+        assert_eq!((sent.len(), sent[0].op), (1, OpCode::Sync.raw()));
+        fixture.reply(sent[0].xid, 1, code.raw(), &[]).unwrap();
+        assert_eq!(fixture.machine.is_throttled(), code == Code::ThrottledOp);
+        (fixture.machine.deadline().unwrap() - fixture.now).as_millis()
+    };
+    assert_eq!(answer(Code::Ok), 750);
+    for _ in 0..2 {
+        assert_eq!([Code::ThrottledOp; 6].map(&mut answer), [0, 11, 23, 46, 93, 93]);
+        assert_eq!(answer(Code::Ok), 750);
+    }
+}
