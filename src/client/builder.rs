@@ -288,6 +288,7 @@ impl ClientBuilder {
     /// Sets the largest request to send, in bytes. Defaults to 1,048,575, the default limit of the
     /// servers (`jute.maxbuffer`). A server closes the connection without an error when a request
     /// is larger, so the call fails with [`Error::ConnectionLoss`]. Change both limits together.
+    /// A higher limit allows larger nodes, so fewer reads are [merged](Self::merge_reads).
     pub fn max_request(mut self, bytes: usize) -> Self {
         self.max_request = bytes;
         self
@@ -305,10 +306,18 @@ impl ClientBuilder {
     /// client connected, a call of a recipe may take one more round trip. With false,
     /// [`get_many`](Client::get_many), walks and caches also send one request per node.
     ///
-    /// Any node may have grown to 1 MB, so a request has at most 31 reads, and at most 7 unless
-    /// replies have been small in the last 10 ms. In the worst case, a server that builds a reply
-    /// needs about 60 MB more memory than it needs for single reads. If several reads in flight
-    /// name the same node, the server holds up to 32 extra copies of such nodes in total.
+    /// Any node may have grown to [`max_request`](Self::max_request), so a request has only as many
+    /// reads as fit into 31 MiB at that size: 31 by default, and 3 with a limit of 10 MiB. It has
+    /// at most 7 unless replies have been small in the last 10 ms. In the worst case a server needs
+    /// about 60 MB more than for single reads while it builds a reply. If several reads in flight
+    /// name the same node, the server holds about 32 MiB of extra copies in total.
+    ///
+    /// **A larger result can exceed these figures.** No server limits a list of children, and the
+    /// servers may accept larger nodes than `max_request` says. A `max_request` of `i32::MAX` or
+    /// more counts as the default here. Once a connection has received a larger list or node, the
+    /// client expects that size of each list or node. But the requests that it has merged until
+    /// then can have 31 such results each. If you read many lists of several megabytes together,
+    /// raise `max_request` to their size, or turn merging off.
     ///
     /// In their metrics and logs, servers count merged reads as one request of the type
     /// `multiRead`, and Envoy's ZooKeeper filter counts them as decoder errors. Servers before 3.6

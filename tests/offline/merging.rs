@@ -59,6 +59,20 @@ fn reads_that_are_queued_together_travel_together_and_each_gets_its_own_answer()
 }
 
 #[test]
+fn request_has_no_more_reads_than_fit_at_the_size_that_the_servers_accept() {
+    let server = Scripted::start(|_, peer| {
+        peer.handshake();
+        peer.serve(merged);
+    })
+    .merging(0);
+    let client =
+        hurried(&server.connect_string()).max_request(10 << 20).connect().expect("connects");
+    client.get_many((1_000..2_000).map(|n| format!("/{n}"))).expect("sound");
+    let reads_of = |request: &Request| request.body.iter().filter(|byte| **byte == b'/').count();
+    assert_eq!(server.received_of(op::MULTI_READ).iter().map(reads_of).max(), Some(3));
+}
+
+#[test]
 fn server_before_3_6_is_asked_once_and_costs_no_call_and_no_session() {
     let server = Scripted::start(|number, peer| {
         peer.handshake();

@@ -20,6 +20,7 @@ use crate::session::effect::{Disconnect, Effect};
 use crate::session::event::WatchedEvent;
 use crate::session::failure::Failure;
 use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, next_xid};
+use crate::session::merge::policy::DEFAULT_RESULT_LEN;
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::request::{Arming, Change};
 use crate::session::watches::{ServerRepair, WatchId, WatchKind};
@@ -249,6 +250,7 @@ impl<T, W: Clone> Machine<T, W> {
     ) -> Result<(), Disconnect> {
         let header =
             &ReplyHeader { err: self.note_missing_feature(sent.op, header.err), ..*header };
+        self.note_result_len(sent.op, body.len());
         // A SASL token does not renew the session on the server: see
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
@@ -339,6 +341,16 @@ impl<T, W: Clone> Machine<T, W> {
                 Err(protocol_error(&format!("the server refused to close the session: {why}")))
             }
             Owner::CloseSession => Err(Disconnect::Closed),
+        }
+    }
+
+    /// Lets an unexpectedly large result limit the merging of reads.
+    #[inline]
+    fn note_result_len(&mut self, op: OpCode, len: usize) {
+        if len > DEFAULT_RESULT_LEN {
+            if let Some(link) = &mut self.link {
+                link.merge_policy.note_result(op, len);
+            }
         }
     }
 
@@ -463,6 +475,7 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
+        self.note_result_len(sent.op, len);
         match sent.owner {
             Owner::User(_) | Owner::InBatch => {
                 self.extend_lease_after_reply(sent.op, header.err, at);

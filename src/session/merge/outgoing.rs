@@ -12,7 +12,7 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge::policy::{MAX_RECORDS, MERGE_OVERHEAD, MergePolicy, ReadId};
+use crate::session::merge::policy::{MAX_RESULTS_LEN, MERGE_OVERHEAD, MergePolicy, ReadId};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -32,6 +32,8 @@ struct OpenFrame {
     /// The number of reads that are encoded in the frame. A duplicate of the preceding read is not
     /// encoded.
     records: usize,
+    /// By how many bytes the largest possible results of the records stay below their limit.
+    results_room: usize,
     /// Whether the frame has reached its limit, so that no further read may join.
     is_full: bool,
     last_read: ReadId,
@@ -157,10 +159,12 @@ impl Outgoing {
             }
         }
         let room = policy.max_len().saturating_sub(frame.len());
+        let result_len = policy.result_len(read);
         self.reserve_if_secret(frame.len() + MERGE_OVERHEAD);
         match &mut self.open {
             Some(open)
                 if !open.is_full
+                    && result_len <= open.results_room
                     && policy.allows_more_records()
                     && self.bytes.len() - open.start <= room =>
             {
@@ -171,16 +175,19 @@ impl Outgoing {
                 policy.add_record(read);
                 open.reads += 1;
                 open.records += 1;
+                open.results_room -= result_len;
                 open.last_read = read;
-                open.is_full = open.reads >= policy.max_reads() || open.records >= MAX_RECORDS;
+                open.is_full = open.reads >= policy.max_reads() || open.results_room < result_len;
                 (open.reads, false)
             }
             _ => {
-                let is_full = policy.max_reads() <= 1;
+                let results_room = MAX_RESULTS_LEN.saturating_sub(result_len);
+                let is_full = policy.max_reads() <= 1 || results_room < result_len;
                 self.open = Some(OpenFrame {
                     start: self.bytes.len(),
                     reads: 1,
                     records: 1,
+                    results_room,
                     is_full,
                     last_read: read,
                 });

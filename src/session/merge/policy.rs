@@ -8,19 +8,26 @@
 //! saves. If the server answers as fast as a server on the [same machine](SAME_HOST_LATENCY), only
 //! one frame is in flight: the wait is short, and the server may need the CPU of the callers.
 //!
-//! Any node may have 1 MB by the time it is read, however small it was before. So the limits assume
-//! that size. Merged reads then cost a server more memory than single reads, in two ways:
+//! Any node may have grown by the time it is read, however small it was before. So the limits rest
+//! on the largest possible result, with which merged reads cost a server more memory than single
+//! ones in two ways:
 //!
-//! * The server holds a whole reply up to three times while it builds the reply. So a frame has at
-//!   most [`MAX_RECORDS`] records.
-//! * Single reads of one node share a reply, but each record gets its own copy. So at most
-//!   [`MAX_REPEATED_RECORDS`] records in flight read a node that another record reads too.
+//! * The server holds a whole reply up to three times while it builds the reply. So the largest
+//!   possible results of one frame add up to at most [`MAX_RESULTS_LEN`].
+//! * Single reads of one node share a reply, but each record gets its own copy. So the records in
+//!   flight that repeat another record are limited by [`MAX_COPIES_LEN`].
+//!
+//! The servers' limit for requests bounds the data of a node. Nothing bounds a list of children.
+//! Lists are merged nevertheless, because walks and queues read thousands of empty lists. So a list
+//! counts as large as a node's data, until the connection has received a larger list.
 //!
 //! Frames reach these limits only if recent replies have been small.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
+
+use crate::proto::opcode::OpCode;
 
 /// How the reads of one connection are merged.
 #[derive(Debug)]
@@ -44,9 +51,27 @@ pub(crate) struct MergePolicy {
     records_per_read: HashMap<ReadId, usize>,
     /// The total number of these records.
     record_count: usize,
+    data: WorstCase,
+    lists: WorstCase,
 }
 
-/// A hash that identifies the read of a node. Collisions are rare.
+/// What the reads of one kind can cost a server.
+#[derive(Clone, Copy, Debug)]
+struct WorstCase {
+    /// The size of the largest possible result.
+    result_len: usize,
+    /// The number of records in flight that repeat an earlier record.
+    copies: usize,
+}
+
+impl WorstCase {
+    fn copies_len(self) -> usize {
+        self.copies.saturating_mul(self.result_len)
+    }
+}
+
+/// A hash that identifies the read of a node. Collisions are rare. The lowest bit is set for a list
+/// of children.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ReadId(u32);
 
@@ -62,7 +87,12 @@ impl ReadId {
             // A multiplication spreads differences only to the upper bits.
             hash ^= hash >> 32;
         }
-        Self((hash.wrapping_mul(HASH_MULTIPLIER) >> 32) as u32)
+        let is_list = frame.get(8..12) == Some(&OpCode::GetChildren.raw().to_be_bytes()[..]);
+        Self(((hash.wrapping_mul(HASH_MULTIPLIER) >> 32) as u32 & !1) | u32::from(is_list))
+    }
+
+    fn is_list(self) -> bool {
+        self.0 & 1 == 1
     }
 }
 
@@ -77,12 +107,39 @@ impl MergePolicy {
             max_len: MAX_FRAME_LEN,
             records_per_read: HashMap::new(),
             record_count: 0,
+            data: WorstCase { result_len: DEFAULT_RESULT_LEN, copies: 0 },
+            lists: WorstCase { result_len: DEFAULT_RESULT_LEN, copies: 0 },
         }
     }
 
     /// Sets the size of the largest request that the server accepts.
     pub(crate) fn limit_frame_len(&mut self, max_request: usize) {
         self.max_len = MAX_FRAME_LEN.min(max_request.saturating_sub(MERGE_OVERHEAD));
+        // A lower limit binds only this client's writes.
+        if (DEFAULT_RESULT_LEN..NO_REQUEST_LIMIT).contains(&max_request) {
+            self.data.result_len = max_request;
+            self.lists.result_len = max_request;
+        }
+    }
+
+    /// Notes the size of a result. It may prove that results can be larger than expected.
+    pub(crate) fn note_result(&mut self, op: OpCode, len: usize) {
+        let kind = match op {
+            OpCode::GetData => &mut self.data,
+            OpCode::GetChildren | OpCode::GetChildren2 => &mut self.lists,
+            _ => return,
+        };
+        kind.result_len = kind.result_len.max(len);
+    }
+
+    /// Returns the size of the largest possible result of a read.
+    #[inline]
+    pub(crate) fn result_len(&self, read: ReadId) -> usize {
+        if read.is_list() { self.lists.result_len } else { self.data.result_len }
+    }
+
+    fn worst_case_mut(&mut self, read: ReadId) -> &mut WorstCase {
+        if read.is_list() { &mut self.lists } else { &mut self.data }
     }
 
     #[inline]
@@ -112,10 +169,10 @@ impl MergePolicy {
         frames > self.window
     }
 
-    /// Whether [`MAX_REPEATED_RECORDS`] allows further reads to be merged.
+    /// Whether [`MAX_COPIES_LEN`] allows further reads to be merged.
     #[inline]
     pub(crate) fn allows_more_records(&self) -> bool {
-        self.record_count - self.records_per_read.len() < MAX_REPEATED_RECORDS
+        self.data.copies_len().saturating_add(self.lists.copies_len()) < MAX_COPIES_LEN
     }
 
     /// Whether new requests should wait for the next reply, which makes room to merge more reads.
@@ -133,7 +190,11 @@ impl MergePolicy {
 
     /// Counts a record of a merged frame.
     pub(crate) fn add_record(&mut self, read: ReadId) {
-        *self.records_per_read.entry(read).or_default() += 1;
+        let count = self.records_per_read.entry(read).or_default();
+        *count += 1;
+        if *count > 1 {
+            self.worst_case_mut(read).copies += 1;
+        }
         self.record_count += 1;
     }
 
@@ -144,6 +205,8 @@ impl MergePolicy {
         *count.get_mut() -= 1;
         if *count.get() == 0 {
             count.remove();
+        } else {
+            self.worst_case_mut(read).copies -= 1;
         }
     }
 
@@ -203,12 +266,20 @@ const SAME_HOST_LATENCY: Duration = Duration::from_micros(250);
 /// only if most of them are answered together.
 const MAX_READS: usize = 512;
 
-/// The maximum number of records in one frame. A server doubles its buffer as the reply grows, and
-/// 32 records of equal size need one more doubling than 31.
-pub(crate) const MAX_RECORDS: usize = 31;
+/// The size of the largest result on a server with the default limit for requests.
+pub(crate) const DEFAULT_RESULT_LEN: usize = 1024 * 1024;
 
-/// The maximum number of records in flight that read the same node as an earlier record.
-const MAX_REPEATED_RECORDS: usize = 32;
+/// No request can be this large. Such a limit turns the client's check off, and says nothing about
+/// the servers.
+const NO_REQUEST_LIMIT: usize = i32::MAX as usize;
+
+/// The limit for the largest possible results of one frame together. A server doubles its buffer as
+/// the reply grows, and 32 results of 1 MiB need one more doubling.
+pub(crate) const MAX_RESULTS_LEN: usize = 31 * DEFAULT_RESULT_LEN;
+
+/// The limit for the largest possible results of the records in flight that repeat an earlier
+/// record.
+const MAX_COPIES_LEN: usize = 32 * DEFAULT_RESULT_LEN;
 
 /// A server that takes longer than this for the reply to merged reads counts as slow.
 const SLOW_LATENCY: Duration = Duration::from_millis(5);

@@ -222,6 +222,93 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
     assert_eq!([read_all(false), read_all(true)], [(31, 0), (31, 33)]);
 }
 
+impl Fixture {
+    /// Reads missing nodes until the machine expects small replies. Returns the most records in
+    /// one frame, and the most merged records in flight that read `/common`.
+    fn read_missing_nodes(
+        &mut self,
+        op: OpCode,
+        path_of: impl Fn(u32) -> String,
+    ) -> (usize, usize) {
+        let mut most_records = 0;
+        let mut most_common = 0;
+        for _ in 0..5 {
+            for token in 0..200 {
+                let mut frame = Vec::new();
+                frame::request(&mut frame, op, |out| {
+                    Writer::new(out).string(&path_of(token));
+                    out.push(0);
+                });
+                let request = Request { frame: frame.into(), count: 1, op, change: None, token };
+                self.machine.send(request, self.now);
+            }
+            // Ends the last frame, which would wait for more reads.
+            self.request(OpCode::SetData, 0, None);
+            let mut common = 0;
+            for frame in self.wrote() {
+                if frame.op != OpCode::MultiRead.raw() {
+                    self.reply(frame.xid, 1, -101, &[]).unwrap();
+                    continue;
+                }
+                let reads: Vec<_> = merged::separate(&[&[0; 12], &*frame.body].concat()).collect();
+                self.reply(frame.xid, 1, 0, &results(&vec![-101; reads.len()])).unwrap();
+                most_records = most_records.max(reads.len());
+                common += reads.iter().filter(|read| read.ends_with(b"/common\0")).count();
+            }
+            most_common = most_common.max(common);
+        }
+        (most_records, most_common)
+    }
+
+    /// Returns the most reads of data, and the most lists, that one frame gets.
+    fn most_records(&mut self) -> [usize; 2] {
+        [OpCode::GetData, OpCode::GetChildren]
+            .map(|op| self.read_missing_nodes(op, |n| format!("/{n}")).0)
+    }
+}
+
+#[test]
+fn fewer_reads_are_merged_if_the_servers_accept_larger_nodes() {
+    for (max_request, records) in [
+        (100_000, 31),
+        (0xf_ffff, 31),
+        (4 << 20, 7),
+        (10 << 20, 3),
+        (16 << 20, 0),
+        (i32::MAX as usize, 31),
+    ] {
+        let mut fixture = Fixture::merging_with(Options { max_request, ..options() });
+        assert_eq!(fixture.most_records(), [records; 2], "{max_request}");
+    }
+}
+
+#[test]
+fn fewer_copies_are_in_flight_if_the_servers_accept_larger_nodes() {
+    let path_of = |n| if n % 2 == 0 { "/common".to_owned() } else { format!("/{n}") };
+    for op in [OpCode::GetData, OpCode::GetChildren] {
+        let mut fixture = Fixture::merging_with(Options { max_request: 4 << 20, ..options() });
+        assert_eq!(fixture.read_missing_nodes(op, path_of).1, 1 + 8);
+    }
+}
+
+#[test]
+fn large_result_limits_the_reads_of_its_kind_after_any_number_of_small_results() {
+    for (op, records) in [
+        (OpCode::GetData, [6, 31]),
+        (OpCode::GetChildren, [31, 6]),
+        (OpCode::GetChildren2, [31, 6]),
+    ] {
+        // The result counts whether the client accepts it or not.
+        for max_reply in [1 << 20, 64 << 20] {
+            let mut fixture = Fixture::merging_with(Options { max_reply, ..options() });
+            fixture.request(op, 1, None);
+            fixture.wrote();
+            fixture.reply(1, 1, 0, &vec![0; 5 << 20]).unwrap();
+            assert_eq!(fixture.most_records(), records, "{op:?}, {max_reply}");
+        }
+    }
+}
+
 #[test]
 fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
     let mut fixture = Fixture::merging();
