@@ -13,7 +13,13 @@ pub(crate) fn spawn(
 ) -> io::Result<()> {
     let stack_size = shared.stack_size.unwrap_or(MIN_STACK_SIZE);
     let builder = thread::Builder::new().name(name.into()).stack_size(stack_size);
-    builder.spawn(move || run(&shared)).map(drop)
+    match builder.spawn(move || run(&shared)) {
+        Ok(_) => Ok(()),
+        // The system's message alone would read like a failure of the network.
+        Err(error) => {
+            Err(io::Error::new(error.kind(), format!("cannot start the thread {name}: {error}")))
+        }
+    }
 }
 
 /// A stack of this many bytes is enough for a TLS handshake and for the Kerberos library.

@@ -87,3 +87,15 @@ fn event_thread_is_waited_for_only_on_request() {
     assert!(shared.wait_ended(Instant::now(), false));
     assert!(!shared.wait_ended(Instant::now(), true));
 }
+
+#[test]
+#[cfg(target_pointer_width = "64")]
+fn error_names_the_thread_that_cannot_start() {
+    let Fixture { io, shared, .. } = Fixture::new();
+    drop(io);
+    let mut shared = Arc::into_inner(shared).unwrap();
+    // No system has room for this stack.
+    shared.stack_size = Some(1 << 60);
+    let error = crate::io::detached::spawn("zk-prepare", Arc::new(shared), |_| ()).unwrap_err();
+    assert!(error.to_string().starts_with("cannot start the thread zk-prepare: "), "{error}");
+}
