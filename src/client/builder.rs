@@ -217,7 +217,9 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets how long [`Client::close`] may take. Defaults to 2 s.
+    /// Sets how long [`Client::close`] may take. Defaults to 2 s. That includes the requests that
+    /// are already queued, such as the clean-ups of
+    /// [dropped handles](crate::guide::operating#stop).
     pub fn close_timeout(mut self, timeout: Duration) -> Self {
         self.close_timeout = timeout;
         self
