@@ -26,6 +26,7 @@ mod diagnosis;
 mod failures;
 mod handshake;
 mod lookup;
+mod moves;
 mod remembered;
 mod round;
 mod step;
@@ -97,9 +98,11 @@ pub(crate) struct Search {
     /// Whether the client leaves a server that still works. That server is then tried second, after
     /// `preferred_server`.
     keeps_current_as_fallback: bool,
-    /// If the last connection became unusable, its address; otherwise the first address whose
-    /// handshake was too slow. This address is tried last among the addresses of its name, because
-    /// waiting for it again may outlast the lease.
+    /// The server that the client has left in a [planned move](moves), until the next connection.
+    left_server: Option<(Host, SocketAddr)>,
+    /// The server of the last connection if it became unusable, or else the first server that was
+    /// too slow. It is tried last among the addresses of its name, because waiting for it again may
+    /// outlast the lease.
     slow_address: Option<SocketAddr>,
     /// The time at which the session of the last connection expires, unless a server accepts the
     /// session first. `None` without a session.
@@ -216,6 +219,7 @@ impl Search {
             resolve_interval: MIN_RESOLVE_INTERVAL,
             preferred_server: None,
             keeps_current_as_fallback: false,
+            left_server: None,
             slow_address: None,
             session_expiry: None,
             has_session: false,
@@ -388,6 +392,7 @@ impl Search {
         }
         self.schedule_lookup(now);
         self.has_session |= !read_only;
+        self.left_server = None;
         self.failures.connected();
         self.has_changed_failures = true;
         self.diagnosis.clear();
@@ -479,6 +484,7 @@ impl Search {
         self.failures.reset(self.hosts.hosts());
         self.session_expiry = None;
         self.has_session = false;
+        self.left_server = None;
         self.diagnosis.clear();
         self.probing.stop();
     }

@@ -18,12 +18,13 @@ impl ClientBuilder {
     /// By default, a client stays with its server for as long as that works.
     ///
     /// While it is connected to a later host, the client sends the four-letter word `srvr` to the
-    /// earlier hosts. Between two probes it waits for `interval`, plus a random delay of up to half
-    /// the interval. The interval is at least 1 s and at most a day. The client moves to the first
-    /// host that has a quorum and has caught up with this client, and comes back if that host does
-    /// not accept the session. Each such move doubles the interval, up to 64 times its length. A
-    /// host of another ensemble ends the session; once the client has
-    /// [proof](crate::Client::builder) of that, it no longer moves.
+    /// earlier ones, after each `interval` plus up to half of it. The interval is at least 1 s and
+    /// at most a day. It moves to the first that has a quorum and has caught up with this client,
+    /// and comes back if that one does not accept the session. Each such move doubles the interval,
+    /// up to 64 times its length. No other server accepts a
+    /// [local session](crate::guide::sessions#local-sessions), so the client arrives only when its
+    /// session has become global. A host of another ensemble never accepts the session; once the
+    /// client has [proof](crate::Client::builder) of such a host, it no longer moves.
     ///
     /// The session, its locks and its watches are kept. Requests in flight get up to 1 s for their
     /// replies before the move. Like any reconnect, the move is reported as

@@ -23,7 +23,7 @@ impl IoThread {
         if self.earlier_hosts().is_empty() {
             self.failback_attempts = 0;
         }
-        // A move to a host of another ensemble would end the session.
+        // A host of another ensemble would not accept the session.
         let may_fail_back = !self.earlier_hosts().is_empty()
             && matches!(self.ensemble_check, EnsembleCheck::IfStandalone | EnsembleCheck::Done);
         let probe_interval = if may_fail_back { self.failback_interval } else { None };
@@ -38,9 +38,9 @@ impl IoThread {
         }
     }
 
-    /// Notes that a server has reported the session expired. Call this before the expiry is
-    /// published, because publishing it resets the lease.
-    pub(super) fn note_expiry(&mut self, now: Instant) {
+    /// Notes that a server does not know the session. Call this before an expiry is published,
+    /// which resets the lease.
+    pub(super) fn note_unknown_session(&mut self, now: Instant) {
         let is_early = self.shared.lease_until().is_some_and(|until| now < until);
         if is_early && self.ensemble_check != EnsembleCheck::Failed {
             self.ensemble_check = EnsembleCheck::Required;

@@ -165,7 +165,10 @@ impl IoThread {
                     self.has_unpublished_progress = true;
                     if awaits_handshake {
                         let id = self.machine.session_id();
-                        self.dialer.check_handshake(&piece, id).map_err(Disconnect::Unusable)?;
+                        if let Err(why) = self.dialer.check_handshake(&piece, id, now) {
+                            self.note_unknown_session(now);
+                            return Err(Disconnect::Unusable(why));
+                        }
                     }
                     self.machine.on_piece(piece, now, &mut self.effects)?;
                     if awaits_handshake {
@@ -210,7 +213,7 @@ impl IoThread {
                 self.close_connection(DisconnectCause::Retry, sasl::required(), now);
             }
             Disconnect::Expired => {
-                self.note_expiry(now);
+                self.note_unknown_session(now);
                 self.close_connection(
                     DisconnectCause::Unusable,
                     "the server reports that the session has expired",
@@ -286,6 +289,10 @@ impl IoThread {
         // A server that the client was about to leave may no longer be in the list. So the client
         // does not retry that server, even if the server closed the connection first.
         let cause = if leaving.is_some() { DisconnectCause::Left } else { cause };
+        // A read-only server cannot tell whether the session has expired.
+        if leaving.is_some() && self.machine.state() == SessionState::Connected {
+            self.dialer.search.note_planned_move();
+        }
         let was_connected = self.machine.state().is_connected();
         if was_connected {
             let target = if cause == DisconnectCause::Left { module_path!() } else { OUTAGE };

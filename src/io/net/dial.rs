@@ -228,16 +228,18 @@ impl Dialer {
         }
     }
 
-    /// Checks the reply to a handshake before the session sees it. If the name lookup has failed
-    /// and the client uses the host's last known address, the server may belong to another
-    /// ensemble. Such a server may continue the session, but may not end it.
+    /// Checks the reply to a handshake before the session sees it. A server at a remembered address
+    /// may belong to another ensemble, so it may continue the session, but not end it. The same
+    /// holds for the servers that the client reaches in a planned move.
     pub(crate) fn check_handshake(
         &mut self,
         reply: &Piece<'_>,
         session_id: i64,
+        now: Instant,
     ) -> Result<(), ConnectError> {
         let Piece::Frame(bytes) = reply else { return Ok(()) };
-        if !self.search.is_at_remembered_address() {
+        let is_remembered = self.search.is_at_remembered_address();
+        if !is_remembered && !self.search.may_return_to_left_server(now) {
             return Ok(());
         }
         let Ok(reply) = ConnectResponse::decode(bytes) else { return Ok(()) };
@@ -245,6 +247,12 @@ impl Dialer {
         drop(Secret::from(reply.password));
         if reply.timeout_ms > 0 && reply.session_id == session_id {
             return Ok(());
+        }
+        if !is_remembered {
+            return Err(
+                "the server does not know the session, which may be local to the previous server"
+                    .into(),
+            );
         }
         // A read-only server may know the session once it has a quorum again.
         if reply.read_only != Some(true) {

@@ -69,7 +69,7 @@ fn client_stops_returning_to_a_first_host_of_another_ensemble() {
         near.accept();
         let has_warned = || !lines("not one ensemble").is_empty();
         eventually("it warns", scaled(Duration::from_secs(40)), has_warned);
-        assert_eq!(zk.stats().expiries, 1);
+        assert_eq!(zk.stats().expiries, 0);
     });
 }
 

@@ -7,6 +7,7 @@ mod ending;
 mod expiry;
 mod heartbeats;
 mod late;
+mod local_sessions;
 mod saving_sessions;
 mod throttling;
 
