@@ -3,6 +3,7 @@
 
 mod caches;
 mod client;
+mod load;
 mod locks;
 mod members;
 mod queues;
@@ -10,5 +11,5 @@ mod queues;
 use zookeeper_sim::Scenario;
 
 pub fn all() -> Vec<Scenario<'static>> {
-    [locks::ALL, members::ALL, queues::ALL, caches::ALL, client::ALL].concat()
+    [locks::ALL, members::ALL, queues::ALL, caches::ALL, client::ALL, load::ALL].concat()
 }
