@@ -91,6 +91,25 @@
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
+//! # Races and turns
+//!
+//! Locks serve their callers first come, first served. Other callers race: the consumers of a queue
+//! for its first item, and the producers of a bounded queue and the writers of a value for the next
+//! write. A near client usually wins such a race against a far client.
+//!
+//! So a call that has lost six times, and for a second, asks for a turn. It creates an ephemeral
+//! node below `<node>__takers__` or `<node>__writers__`, where `<node>` is the value's node or the
+//! parent of the items. Each handle lists that node after 16 attempts or two conflicts, and waits
+//! for the calls that it finds there. The last of these calls deletes the node again.
+//!
+//! * A turn needs the permissions to create and delete a node beside `<node>`. Without them, the
+//!   call keeps racing.
+//! * Kazoo, Curator, releases before 0.1.3 and handles that make only a few calls do not wait for a
+//!   turn.
+//! * A paused call with the turn delays each other handle once, by 2 s.
+//! * `try_take`, `try_get` and `try_put` ask for a turn after six conflicts, wait at most 0.5 s for
+//!   the turns of others, and return nothing after 14 conflicts.
+//!
 //! # What all recipes promise
 //!
 //! * A guard reports in time that the lock is lost: as soon as a server reports that the session

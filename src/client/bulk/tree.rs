@@ -1,6 +1,7 @@
 //! Operations on whole paths and subtrees, and read-modify-write updates.
 
 use std::cmp::Reverse;
+use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::bulk::write::BulkWrite;
@@ -207,6 +208,9 @@ impl Client {
     /// as missing, it reads the node again after a `sync`. A [read-only](SessionState::ReadOnly)
     /// server allows no `sync`, so the result may be stale there.
     ///
+    /// From its second conflict on, it backs off for less than 1 s. It is not fair: a far client
+    /// may always lose to a near client. [`AtomicValue`](crate::recipes::AtomicValue) takes turns.
+    ///
     /// Only the version is compared. If another client deletes the node in the meantime, and
     /// creates it again, the new node may have the same version. Then its data is overwritten.
     ///
@@ -224,10 +228,12 @@ impl Client {
         self.new_call("update", path).run(|call| {
             let read = || call.read(self, op::GetData::new(path));
             let mut conflict = None;
+            let mut conflict_count = 0_u32;
             let mut is_synced = false;
             // The data for which `change` returned `None`, kept to compare it after the `sync`.
             let mut unchanged_data: Option<Vec<u8>> = None;
             loop {
+                let started = Instant::now();
                 let reply =
                     if is_synced { self.read_after_sync_if_possible(call, read) } else { read() };
                 let (data, stat) = match reply {
@@ -255,7 +261,12 @@ impl Client {
                     Err(error @ Error::Timeout { sent: false, .. }) => {
                         return Err(conflict.unwrap_or(error));
                     }
-                    Err(error) if error.code() == Some(Code::BadVersion) => conflict = Some(error),
+                    Err(error) if error.code() == Some(Code::BadVersion) => {
+                        conflict = Some(error);
+                        conflict_count = conflict_count.saturating_add(1);
+                        // If the call ends meanwhile, the next read reports why.
+                        let _ = call.back_off_after_conflicts(conflict_count, started.elapsed());
+                    }
                     set => return set,
                 }
             }

@@ -78,6 +78,8 @@ pub(crate) struct CallProgress {
     has_applied: Cell<bool>,
     /// The error of the last write whose reply was lost.
     lost_write: Cell<Option<Error>>,
+    /// What the call waits for at present, if that differs from its label.
+    awaited: Cell<Option<&'static str>>,
     pacer: Cell<RetryPacer>,
     reply_times: ReplyTimes,
 }
@@ -243,11 +245,22 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         // The error says whether other clients or the servers kept the call waiting.
-        let is_served = self.has_quorum() && !self.progress.reply_times.is_server_silent.get();
-        Err(match self.settings.label.awaited {
+        let is_served = self.has_quorum() && !self.progress.replies.is_server_silent.get();
+        Err(match self.awaited() {
             Some(awaited) if is_served => self.error(RecipeError::TimedOut { awaited }),
             _ => Error::Timeout { sent: false, at: self.at() },
         })
+    }
+
+    /// Names what the call waits for other clients to do from now on, in place of its label. `None`
+    /// returns to the label.
+    pub(crate) fn set_awaited(&self, awaited: Option<&'static str>) {
+        self.progress.awaited.set(awaited);
+    }
+
+    /// Returns what the call waits for other clients to do, or `None` if it waits for servers only.
+    fn awaited(&self) -> Option<&'static str> {
+        self.progress.awaited.get().or(self.settings.label.awaited)
     }
 
     pub(in crate::client) fn client(&self) -> &'a Client {

@@ -124,8 +124,30 @@ impl Call<'_> {
         self.pause(left.map_or(pause, |left| pause.min(left / 4)))
     }
 
-    /// Does `work` in the current session. If the session expires meanwhile, repeats `work` in the
-    /// next session, unless `client` is bound to the expired session.
+    /// Backs off for a random time from the second conflict on, so that competing writers spread
+    /// out.
+    ///
+    /// The backoff grows with `attempt_time`, the duration of the failed attempt. That time
+    /// reflects both the distance to the servers and the number of writers.
+    pub(crate) fn back_off_after_conflicts(
+        &self,
+        conflicts: u32,
+        attempt_time: Duration,
+    ) -> Result<()> {
+        let max_backoff = match conflicts {
+            0 | 1 => return Ok(()),
+            2..=32 => {
+                let step = attempt_time.saturating_mul(4).clamp(MIN_BACKOFF_STEP, MAX_BACKOFF_STEP);
+                step * conflicts
+            }
+            // The other writers do not seem to back off, so only frequent attempts can find a gap.
+            _ => Duration::from_millis(20),
+        };
+        self.back_off(max_backoff.mul_f64(fastrand::f64()))
+    }
+
+    /// Does `work` in the current session, and again in the next one if the session expires
+    /// meanwhile. A handle that is bound to a session has no next one.
     pub(crate) fn in_a_session<T>(
         &self,
         client: &Client,
@@ -196,8 +218,7 @@ impl Call<'_> {
         sent: Instant,
         mut reply: impl FnMut() -> Option<T>,
     ) -> Option<T> {
-        let earliest_end =
-            if self.settings.label.awaited.is_some() { sent + MIN_WRITE_WAIT } else { sent };
+        let earliest_end = if self.awaited().is_some() { sent + MIN_WRITE_WAIT } else { sent };
         let until = self.deadline().0.map(|deadline| deadline.max(earliest_end));
         let is_disconnected = || !shared.epoch_and_state().1.is_connected();
         let mut found = None;
@@ -326,3 +347,9 @@ impl Call<'_> {
 
 /// The minimum time to wait for the reply to a write, even if the call's deadline comes sooner.
 const MIN_WRITE_WAIT: Duration = Duration::from_secs(1);
+
+/// The minimum time that each conflict adds to the backoff.
+const MIN_BACKOFF_STEP: Duration = Duration::from_micros(500);
+
+/// The maximum time that each conflict adds to the backoff.
+const MAX_BACKOFF_STEP: Duration = Duration::from_millis(25);

@@ -112,10 +112,10 @@ impl Target {
     /// to the call timeout.
     pub(crate) fn try_run<T>(
         &self,
-        op: &'static str,
+        label: impl Into<CallLabel>,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<Option<T>> {
-        self.run(self.deadline(), op, |call| call.try_to(work))
+        self.run(self.deadline(), label, |call| call.try_to(work))
     }
 
     /// Creates the node at `path` and its ancestors if they are missing. They get no data, and the

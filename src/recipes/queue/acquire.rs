@@ -9,6 +9,7 @@
 //!
 //! The transactions for up to [`MAX_PENDING_HOLDS`] items share one round trip.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use crate::client::call::Call;
@@ -27,6 +28,7 @@ use crate::recipes::queue::curator_format;
 use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::name_cache::ListingId;
 use crate::recipes::queue::reader::{AfterConflict, QueueReader};
 use crate::recipes::queue::search::SearchOutcome;
 use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
@@ -46,6 +48,7 @@ pub(super) struct HoldAcquirer<'a> {
 struct FreeItem {
     path: String,
     entry: QueueEntry,
+    listing: ListingId,
     /// The version of the item's node.
     version: i32,
     /// The version that the hold's node will have.
@@ -130,7 +133,7 @@ impl HoldAcquirer<'_> {
             let mut free_items = Vec::new();
             let mut end = BatchEnd::Continue;
             for node in nodes.by_ref().take(wanted) {
-                match self.unpack(node) {
+                match self.unpack(node, reader.cache.listing_id()) {
                     Ok(item) => free_items.extend(item),
                     Err(error) if free_items.is_empty() && held.is_empty() => return Err(error),
                     Err(_) => {
@@ -185,7 +188,7 @@ impl HoldAcquirer<'_> {
 
     /// Returns the first item in `node`. Curator can put a node without any item; this deletes such
     /// a node, and returns `None`.
-    fn unpack(&self, node: ItemNode) -> Result<Option<FreeItem>> {
+    fn unpack(&self, node: ItemNode, listing: ListingId) -> Result<Option<FreeItem>> {
         let ItemNode { entry, content } = node;
         let path = self.items.target.below(&entry.name);
         let (node_data, stat) = content?;
@@ -201,6 +204,7 @@ impl HoldAcquirer<'_> {
             version: stat.version,
             hold_version: hold_version(&entry, &stat),
             entry,
+            listing,
             payload: first.to_vec(),
             remainder: if others.is_empty() { None } else { Some(curator_format::pack(others)) },
             node_data,
@@ -280,6 +284,8 @@ impl HoldAcquirer<'_> {
             version,
             item: self.items.kind.item(&item.entry, item.payload),
             entry: item.entry,
+            caches: Arc::downgrade(&self.items.caches),
+            listing: item.listing,
             kind: self.items.kind,
             remainder: item.remainder,
             stop: None,

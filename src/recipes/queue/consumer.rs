@@ -7,21 +7,26 @@
 //!            │            └─────▶ failure: remove or requeue the item ──────┤
 //!            └─ error: report it, back off ─────────────────────────────────┘
 //! ```
+//!
+//! An item that fails has its own backoff, during which the consumer skips it: see
+//! [`failed_items`](super::failed_items).
 
 use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
 use crate::deadline::Deadline;
-use crate::error::{Applied, Error, Result};
+use crate::error::{Applied, Error, RecipeError, Result};
 use crate::io::logging::client_log;
 use crate::path;
+use crate::proto::code::Code;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
+use crate::recipes::queue::failed_items::{FailedItems, ItemFailure, ItemKey};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::store::ItemStore;
@@ -60,9 +65,11 @@ use crate::recipes::queue::take::WhenEmpty;
 ///   processed at most once, and is lost if the handler fails.
 /// * The consumer survives lost connections and expired sessions, and runs until it or the client
 ///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and retries with a
-///   backoff from 0.1 s to 30 s. Two such errors concern an item: the item was processed but cannot
-///   be removed, or it cannot be read. An unreadable item blocks the items behind it until somebody
-///   removes it.
+///   backoff from 0.1 s to 30 s.
+/// * Items that fail do not hold up other items, whatever their priorities. That covers an item
+///   whose handler keeps failing, and an item that cannot be read or removed. Such an item stays in
+///   the queue, and the consumer skips it for the item's own backoff, from 0.1 s to 30 s. Each
+///   failure is reported. Retries take at most half of the consumer's time.
 /// * Dropping the consumer stops it after the current item; [`close`](Self::close) also waits for
 ///   that. A handler can notice both by [`HeldItem::should_stop`]. If the program exits in the
 ///   middle of an item, the item remains held until the session times out.
@@ -71,8 +78,8 @@ use crate::recipes::queue::take::WhenEmpty;
 /// * That a held item is processed only once. If the session expires, another consumer can get the
 ///   item while the handler is still running. The handler can check [`HeldItem::is_held`].
 /// * A backoff after an item's first failure. With [`ErrorMode::Requeue`], the consumer gets the
-///   item again as soon as it reaches the front of the queue. The consumer backs off, from 0.1 s to
-///   30 s, only when all items of the first priority have failed.
+///   item again as soon as it reaches the front of the queue.
+/// * To tell items with the same content and id apart. They share one backoff.
 ///
 /// # Coming from Curator
 /// This is Curator's `QueueConsumer`. To process several items at a time, start several consumers
@@ -110,13 +117,26 @@ pub(crate) trait ItemSource<I>: Send {
     fn make_non_owning(&mut self);
 
     /// Waits for an item, and returns up to `max` items. Held items report `stop` to the handler.
-    fn next_batch(&self, max: usize, stop: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>>;
+    fn next_batch(
+        &self,
+        max: usize,
+        stop: &Arc<StopRequest>,
+        failed_items: &mut FailedItems,
+        call: &Call<'_>,
+    ) -> Result<Vec<I>>;
 
     /// Returns the path of the item's node.
     fn path_of(&self, item: &I) -> String;
 
     /// Whether the items stay in the queue while this consumer has them.
     fn holds_items(&self) -> bool;
+
+    /// Returns the key by which the item is recognised if it comes again. Returns `None` if the
+    /// item has already left the queue.
+    fn key_of(&self, item: &I) -> Option<ItemKey>;
+
+    /// Returns the path of the items' parent.
+    fn items_path(&self) -> &str;
 
     /// Whether the hold on the item has been lost.
     fn is_lost(&self, item: &I) -> bool;
@@ -192,7 +212,7 @@ impl<I: 'static> ConsumerBuilder<I> {
                 worker,
                 stop: thread_stop,
                 builder: self,
-                first_requeued: None,
+                failed_items: FailedItems::default(),
             };
             thread.run()
         })?;
@@ -302,8 +322,15 @@ impl<I: FromItem> ItemSource<I> for ItemStore {
         self.target = self.target.non_owning();
     }
 
-    fn next_batch(&self, max: usize, _: &Arc<StopRequest>, call: &Call<'_>) -> Result<Vec<I>> {
-        Ok(self.take_in_call(max, WhenEmpty::Wait, call)?.into_iter().map(I::from_item).collect())
+    fn next_batch(
+        &self,
+        max: usize,
+        _: &Arc<StopRequest>,
+        failed_items: &mut FailedItems,
+        call: &Call<'_>,
+    ) -> Result<Vec<I>> {
+        let items = self.take_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;
+        Ok(items.into_iter().map(I::from_item).collect())
     }
 
     fn path_of(&self, item: &I) -> String {
@@ -312,6 +339,14 @@ impl<I: FromItem> ItemSource<I> for ItemStore {
 
     fn holds_items(&self) -> bool {
         false
+    }
+
+    fn key_of(&self, _: &I) -> Option<ItemKey> {
+        None
+    }
+
+    fn items_path(&self) -> &str {
+        &self.target.path
     }
 
     fn is_lost(&self, _: &I) -> bool {
@@ -338,23 +373,18 @@ struct ConsumerThread<'a, I> {
     worker: &'a WorkerContext,
     stop: Arc<StopRequest>,
     builder: ConsumerBuilder<I>,
-    /// The sequence number of the first item that was requeued since the handler last succeeded.
-    /// When the consumer reaches this number, it has tried all items that were before it.
-    first_requeued: Option<u32>,
+    failed_items: FailedItems,
 }
 
 impl<I> ConsumerThread<'_, I> {
     fn run(mut self) -> Result<()> {
         while !self.worker.is_closed() {
             let round = match self.next_batch() {
-                Ok(items) => self.consume_all(items),
-                Err(source) => {
-                    // A closed consumer reports only an error that may have lost an item.
-                    if !self.worker.is_closed() || source.applied() != Applied::No {
-                        self.report(&ConsumerError::Queue { source: source.clone() });
-                    }
-                    Err(source)
+                Ok(items) => {
+                    self.consume_all(items);
+                    Ok(())
                 }
+                Err(error) => self.handle_queue_error(error),
             };
             self.worker.finish_round(round, self.target.survives_session_expiry())?;
         }
@@ -362,18 +392,33 @@ impl<I> ConsumerThread<'_, I> {
     }
 
     /// Waits for items, until the consumer is closed.
-    fn next_batch(&self) -> Result<Vec<I>> {
-        let builder = &self.builder;
+    fn next_batch(&mut self) -> Result<Vec<I>> {
+        let Self { builder, stop, failed_items, .. } = self;
         self.worker.run_until_closed(&self.target.client, "consumer", &self.target.path, |call| {
-            builder.queue.next_batch(builder.batch, &self.stop, call)
+            builder.queue.next_batch(builder.batch, stop, failed_items, call)
         })
     }
 
-    /// Consumes each item. Returns the first error of [`consume`](Self::consume).
-    fn consume_all(&mut self, items: Vec<I>) -> Result<()> {
+    /// Reports the error of [`next_batch`](Self::next_batch). Returns it if it concerns the whole
+    /// queue, so that the consumer backs off.
+    fn handle_queue_error(&mut self, error: Error) -> Result<()> {
+        // A closed consumer reports only an error that may have lost an item.
+        if !self.worker.is_closed() || error.applied() != Applied::No {
+            self.report(&ConsumerError::Queue { source: error.clone() });
+        }
+        let Some(name) = unreadable_item(&error, self.builder.queue.items_path()) else {
+            return Err(error);
+        };
+        let key = ItemKey::of_name(name);
+        let now = Instant::now();
+        self.failed_items.note_failure(key, ItemFailure::Stuck, now, now);
+        self.failed_items.note_name(name, key, now);
+        Ok(())
+    }
+
+    fn consume_all(&mut self, items: Vec<I>) {
         // The client stays open for this batch, even if the caller drops its last handle.
         let _client = self.target.client.downgrade().upgrade();
-        let mut result = Ok(());
         for item in items {
             // A closed consumer lets held items return to the queue. It finishes items that were
             // already removed, because those would be lost.
@@ -381,38 +426,38 @@ impl<I> ConsumerThread<'_, I> {
                 break;
             }
             // If the hold was lost during an earlier item, another consumer gets this item.
-            if self.builder.queue.is_lost(&item) {
-                continue;
+            if !self.builder.queue.is_lost(&item) {
+                self.consume(item);
             }
-            let consumed = self.consume(item);
-            result = result.and(consumed);
         }
-        result
     }
 
-    /// Calls the handler and settles the item. Fails if the consumer must back off, because it
-    /// would get the same item again: the handler has failed repeatedly, or the item cannot be
-    /// removed.
-    fn consume(&mut self, item: I) -> Result<()> {
+    /// Calls the handler, and settles the item. Records whether the item is still in the queue.
+    fn consume(&mut self, item: I) {
         let node = self.builder.queue.path_of(&item);
+        let key = self.builder.queue.key_of(&item);
+        let started = Instant::now();
         let outcome = self.call_handler(&item, &node);
-        if outcome == HandlerOutcome::Succeeded {
-            self.first_requeued = None;
+        let settled = self.builder.queue.settle(item, outcome);
+        if let Err(error) = &settled {
+            self.report(&ConsumerError::Settle { node: node.clone(), source: error.clone() });
         }
-        let has_failed_again = self.is_behind_first_requeued(&node);
-        match self.builder.queue.settle(item, outcome) {
-            Ok(new_path) => self.note_requeued(new_path.as_deref()),
-            Err(error) => {
-                self.report(&ConsumerError::Settle { node, source: error.clone() });
-                // No backoff is needed if another consumer has the item, or if the next request
-                // waits for a connection anyway.
-                return if error.is_lost() || error.is_transient() { Ok(()) } else { Err(error) };
+
+        let Some(key) = key else { return };
+        let (failure, node_options) = match settled {
+            // Another consumer has the item, or the next request waits for a connection anyway.
+            Err(error) if error.is_lost() || error.is_transient() => return,
+            Err(_) => (ItemFailure::Stuck, Some(node)),
+            Ok(node_options) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
+                (ItemFailure::Requeued, node_options)
             }
+            Ok(_) => return self.failed_items.note_removed(key),
+        };
+        let now = Instant::now();
+        self.failed_items.note_failure(key, failure, started, now);
+        if let Some(node) = node_options {
+            self.failed_items.note_name(path::name(&node), key, now);
         }
-        if has_failed_again {
-            return Err(Error::invalid("consumer", &node, "the handler has failed again"));
-        }
-        Ok(())
     }
 
     /// Calls the handler, and reports its error or panic.
@@ -424,20 +469,6 @@ impl<I> ConsumerThread<'_, I> {
         };
         self.report(&ConsumerError::Handler { node: node.to_owned(), source });
         HandlerOutcome::Failed(self.builder.mode)
-    }
-
-    fn is_behind_first_requeued(&self, node: &str) -> bool {
-        match (self.first_requeued, sequence_of(node)) {
-            (Some(first), Some(sequence)) => sequence >= first,
-            _ => false,
-        }
-    }
-
-    fn note_requeued(&mut self, new_path: Option<&str>) {
-        let Some(sequence) = new_path.and_then(sequence_of) else { return };
-        // The new number is lower if the queue's node was created again.
-        self.first_requeued =
-            Some(self.first_requeued.map_or(sequence, |first| first.min(sequence)));
     }
 
     fn report(&mut self, error: &ConsumerError) {
@@ -452,7 +483,18 @@ impl<I> ConsumerThread<'_, I> {
     }
 }
 
-/// Returns the sequence number in the path of an item's node.
-fn sequence_of(node: &str) -> Option<u32> {
-    path::sequence(path::name(node)).map(path::creation_order)
+/// Returns the name of the item below `items_path` that `error` says cannot be read.
+fn unreadable_item<'e>(error: &'e Error, items_path: &str) -> Option<&'e str> {
+    let is_unreadable = matches!(
+        error,
+        Error::Refused { code: Code::NoAuth, .. }
+            | Error::TooLarge { .. }
+            | Error::Recipe { why: RecipeError::Unreadable, .. }
+    );
+    let node = &error.at()?.path;
+    if is_unreadable && path::parent(node) == Some(items_path) {
+        Some(path::name(node))
+    } else {
+        None
+    }
 }

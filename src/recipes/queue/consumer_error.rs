@@ -15,8 +15,8 @@ pub enum ErrorMode {
     /// [`HeldItem::requeue`](super::HeldItem::requeue). This is the default, as in Curator.
     ///
     /// In a [delay queue](super::QueueKind::Delay), it goes behind the items that are due: its new
-    /// due time is the time of the failure. An item that always fails holds up the items of later
-    /// priorities.
+    /// due time is the time of the failure. If the item fails again, the
+    /// consumer [skips it for a while](super::Consumer#what-it-promises).
     #[default]
     Requeue,
 }

@@ -70,6 +70,24 @@ impl QueueReader<'_> {
         })
     }
 
+    /// Removes the names of `window` from the cache whose items are gone. Reads no data.
+    pub(super) fn remove_stale_names(&mut self, window: Vec<QueueEntry>) -> Result<()> {
+        let Self { store, client, call, .. } = *self;
+        // The client merges `getChildren` requests, unlike `exists`.
+        let reads =
+            window.iter().map(|entry| op::GetChildren::new(store.target.below(&entry.name)));
+        let replies = match call.submit_all(client, reads).and_then(|all| call.wait_all(all)) {
+            Ok(replies) => replies,
+            Err(error) => return self.check_retryable(error),
+        };
+        for (entry, reply) in window.iter().zip(replies) {
+            if reply.is_err_and(|error| error.is_no_node()) {
+                self.cache.entries.remove(entry);
+            }
+        }
+        Ok(())
+    }
+
     fn read_window(&mut self, window: Vec<QueueEntry>) -> Result<Fetch> {
         let session = self.call.session(self.client)?;
         let directory_check = self.directory_check(ItemFilter::Ready, &window, &session)?;

@@ -1,6 +1,6 @@
 //! An item that a consumer holds: consume it, requeue it, or give it back.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
@@ -21,6 +21,7 @@ use crate::recipes::common::stop::{StopRequest, unless_silent};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind, due_prefix};
+use crate::recipes::queue::name_cache::{ListingId, NameCachePool};
 use crate::recipes::queue::renewal::renew_if_due;
 
 /// An item of a [`LockingQueue`](super::LockingQueue) that this process holds.
@@ -48,6 +49,9 @@ pub struct HeldItem {
     /// The version of the item's node during this hold.
     pub(crate) version: i32,
     pub(crate) entry: QueueEntry,
+    /// The caches of the queue's handle, and the listing that `entry` comes from.
+    pub(crate) caches: Weak<NameCachePool>,
+    pub(crate) listing: ListingId,
     pub(crate) kind: QueueKind,
     pub(crate) item: Item,
     /// The other items in the same node, packed. They stay when this item is removed.
@@ -211,6 +215,9 @@ impl HeldItem {
             match call.write(&self.hold.session, transaction, Repeat::IfNotApplied) {
                 Ok(results) => {
                     self.hold.skip_delete_on_drop();
+                    if let (Some(caches), None) = (self.caches.upgrade(), &self.remainder) {
+                        caches.note_consumed(self.listing, self.entry.clone());
+                    }
                     renew_if_due(&self.target.client, &self.path);
                     return Ok(results);
                 }

@@ -149,7 +149,8 @@ impl LockingQueue {
         self.store.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
-    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
+    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
+    /// other producers are [faster 14 times](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -205,9 +206,10 @@ impl LockingQueue {
         self.store.get_one(Deadline::after(timeout))
     }
 
-    /// Like [`get`](Self::get), but returns `None` if every item is held or there is none. Just
-    /// after a [`HeldItem`] was dropped, its item still counts as held;
-    /// [`release`](HeldItem::release) waits until it does not.
+    /// Like [`get`](Self::get), but returns `None` if every item is held, if there is none, or if
+    /// other consumers are [faster 14 times](crate::recipes#races-and-turns). Just after a
+    /// [`HeldItem`] was dropped, its item still counts as held; [`release`](HeldItem::release)
+    /// waits until it does not.
     ///
     /// # Errors
     /// See [`get`](Self::get).

@@ -11,6 +11,7 @@ use crate::recipes::common::target::Target;
 use crate::recipes::queue::acquire::HoldAcquirer;
 use crate::recipes::queue::consumer::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::consumer_error::ErrorMode;
+use crate::recipes::queue::failed_items::{FailedItems, ItemKey};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::reader::QueueReader;
@@ -68,20 +69,22 @@ impl LockingStore {
         max: usize,
         deadline: Deadline,
     ) -> Result<Vec<HeldItem>> {
-        self.target
-            .run(deadline, (op, "an item"), |call| self.get_in_call(max, WhenEmpty::Wait, call))
+        self.target.run(deadline, (op, "an item"), |call| {
+            self.get_in_call(max, WhenEmpty::Wait, None, call)
+        })
     }
 
     /// Holds up to `max` items that are free now.
     pub(crate) fn try_get(&self, op: &'static str, max: usize) -> Result<Vec<HeldItem>> {
-        self.target
-            .run(self.target.deadline(), op, |call| self.get_in_call(max, WhenEmpty::Return, call))
+        let get = |call: &Call<'_>| self.get_in_call(max, WhenEmpty::Return, None, call);
+        Ok(self.target.try_run((op, "an item"), get)?.unwrap_or_default())
     }
 
     fn get_in_call(
         &self,
         max: usize,
         when_empty: WhenEmpty,
+        mut failed_items: Option<&mut FailedItems>,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
         if max == 0 {
@@ -90,7 +93,8 @@ impl LockingStore {
         let Self { target, items, holds } = self;
         call.in_a_session(&target.client, |session| {
             let acquirer = HoldAcquirer { target, items, holds, session, call };
-            let mut reader = QueueReader::for_consumer(items, Some(holds), session, call);
+            let mut reader = QueueReader::for_consumer(items, Some(holds), session, call)
+                .skipping(failed_items.as_deref_mut());
             loop {
                 let held = acquirer.acquire(&mut reader, max)?;
                 if !held.is_empty() || when_empty == WhenEmpty::Return {
@@ -118,9 +122,10 @@ impl ItemSource<HeldItem> for LockingStore {
         &self,
         max: usize,
         stop: &Arc<StopRequest>,
+        failed_items: &mut FailedItems,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
-        let mut held = self.get_in_call(max, WhenEmpty::Wait, call)?;
+        let mut held = self.get_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;
         for item in &mut held {
             item.stop_at(stop);
         }
@@ -133,6 +138,14 @@ impl ItemSource<HeldItem> for LockingStore {
 
     fn holds_items(&self) -> bool {
         true
+    }
+
+    fn key_of(&self, item: &HeldItem) -> Option<ItemKey> {
+        Some(ItemKey::of_content(item.data(), item.entry.id()))
+    }
+
+    fn items_path(&self) -> &str {
+        &self.items.target.path
     }
 
     fn is_lost(&self, item: &HeldItem) -> bool {

@@ -74,14 +74,15 @@
 //! * That other programs respect the limit. A put without `max_items` does not wait, and Curator's
 //!   `maxItems` relies on a list that may be out of date. But a put with a limit counts all items,
 //!   including other programs' items.
-//! * Fairness. Each item that is taken wakes all producers that wait for room, and the fastest
-//!   producer wins. A client far from the servers may lose to nearer clients until its deadline.
+//! * First come, first served. Each item that is taken wakes all producers that wait for room, and
+//!   the fastest producer wins. A producer that keeps losing [gets a turn](super#races-and-turns).
 //!
 //! # What they promise
 //!
 //! A queue serves its items in a strict order: by priority or due time, and then first in, first
 //! out. A [`Queue`] delivers each item at most once, and a [`LockingQueue`] delivers it at least
-//! once. Their pages have the details, and the next two sections have the exceptions.
+//! once. Their pages have the details, and the next two sections have the exceptions. A
+//! [`Consumer`] also goes past items that keep failing.
 //!
 //! # Deleting a queue that is in use
 //!
@@ -131,7 +132,8 @@
 //! More consumers do not empty a queue faster than one consumer that does nothing else, because
 //! they all compete for the first item. For more throughput, take items in batches. A consumer that
 //! loses twice in a row backs off: at first for a few round trips, later for up to 1 s, but never
-//! longer than the other consumers need for the remaining items.
+//! longer than the other consumers need for the remaining items. If it keeps losing, it [gets a
+//! turn](super#races-and-turns).
 //!
 //! # Long queues
 //!
@@ -177,7 +179,7 @@
 // | how are items named and packed? | `kind`, `curator_format` |
 // | how is an item put, taken, held or counted? | `put`; `take` and `removal`; `acquire`; `queries` |
 // | how does a call find the first items? | `reader`, which lists its four parts |
-// | what does a handle remember between calls? | `name_cache`, `contention` |
+// | what does a handle remember between calls? | `name_cache`, `contention`; a consumer also `failed_items` |
 // | what if the queue's node is replaced, or its numbers run out? | `directory`, `renewal` |
 
 mod acquire;
@@ -186,6 +188,7 @@ pub(crate) mod consumer_error;
 mod contention;
 mod curator_format;
 mod directory;
+mod failed_items;
 mod fetch;
 pub(crate) mod held_item;
 pub(crate) mod item;

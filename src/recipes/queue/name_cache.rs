@@ -10,7 +10,7 @@
 //! the cache is not complete, and the queue is listed.
 
 use std::collections::{BTreeSet, HashSet};
-use std::fmt;
+use std::{fmt, mem};
 
 use parking_lot::Mutex;
 
@@ -27,12 +27,38 @@ use crate::session::event::WatchedEvent;
 #[derive(Default)]
 pub(crate) struct NameCachePool {
     idle: Mutex<Vec<NameCache>>,
+    /// The items that were consumed since a call last took a cache.
+    consumed: Mutex<Vec<(ListingId, QueueEntry)>>,
+}
+
+/// The circumstances in which a cached name always means the same item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ListingId {
+    /// The czxid of the queue's node.
+    czxid: i64,
+    connection: Option<u64>,
 }
 
 impl NameCachePool {
     /// Returns the cache that was used last, or an empty cache.
     pub(super) fn take(&self) -> NameCache {
-        self.idle.lock().pop().unwrap_or_default()
+        let mut cache = self.idle.lock().pop().unwrap_or_default();
+        let consumed = mem::take(&mut *self.consumed.lock());
+        for (listing, entry) in consumed {
+            if listing == cache.listing_id() {
+                cache.entries.remove(&entry);
+                cache.held_names.remove(&entry.name);
+            }
+        }
+        cache
+    }
+
+    /// Records that a held item has left the queue, so that the next call does not read it.
+    pub(super) fn note_consumed(&self, listing: ListingId, entry: QueueEntry) {
+        let mut consumed = self.consumed.lock();
+        if consumed.len() < MAX_CONSUMED_NAMES {
+            consumed.push((listing, entry));
+        }
     }
 
     pub(super) fn put_back(&self, mut cache: NameCache) {
@@ -125,6 +151,10 @@ impl NameCache {
         self.entries.len() >= MIN_CACHED_NAMES
             && data_len <= listing_len
             && self.next_number < LAST_NUMBER
+    }
+
+    pub(super) fn listing_id(&self) -> ListingId {
+        ListingId { czxid: self.stat.czxid, connection: self.listing_connection }
     }
 
     pub(super) fn was_listed_on(&self, connection: u64) -> bool {
@@ -297,6 +327,9 @@ const NAMES_PER_EVENT: usize = 16;
 
 /// The last sequence number. From here on, the server no longer counts the children.
 const LAST_NUMBER: u32 = i32::MAX as u32;
+
+/// Bounds the memory of a handle whose items are consumed long after its last call.
+const MAX_CONSUMED_NAMES: usize = 1_000;
 
 /// Bounds the memory of a handle that many threads have used at the same time.
 const MAX_IDLE_CACHES: usize = 16;

@@ -43,8 +43,9 @@ use crate::recipes::queue::store::ItemStore;
 /// * That every item is processed. A taken item is lost if its consumer dies, and may be lost if
 ///   `take` fails with an unknown outcome. A [`LockingQueue`](super::LockingQueue) keeps items
 ///   until they have been processed.
-/// * Fairness among consumers: each put wakes all waiting consumers, and a consumer that keeps
-///   losing the race for the first item [backs off](super#cost).
+/// * Equal shares for the consumers. While the queue is empty, each put wakes all waiting
+///   consumers, and the nearest consumer may get every item. While items wait, a consumer that
+///   keeps losing the race for the first item [gets a turn](crate::recipes#races-and-turns).
 /// * To notice in every case that the queue's node is deleted and created again during a call; see
 ///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
 /// * Unlimited length: the list of the items must fit into one reply. With millions of
@@ -122,7 +123,8 @@ impl Queue {
         self.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
-    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
+    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
+    /// other producers are [faster 14 times](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -180,7 +182,9 @@ impl Queue {
         self.items.take_one(Deadline::after(timeout))
     }
 
-    /// Removes the first item from the queue and returns it, or returns `None` if there is none.
+    /// Removes the first item from the queue and returns it, or returns `None` if there is none. It
+    /// also returns `None` if other consumers are [faster 14
+    /// times](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`take`](Self::take).

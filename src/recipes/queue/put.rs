@@ -12,6 +12,8 @@
 //! transaction fails. A take in between does no harm, because it only makes room. The stat has both
 //! the version and the number of children, so a queue with room is not listed.
 
+use std::time::Instant;
+
 use crate::client::call::Call;
 use crate::client::op::{self, CreateMode};
 use crate::client::rules::retry::Repeat;
@@ -21,6 +23,7 @@ use crate::error::{Error, RecipeError, Result};
 use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::recipes::common::turns::Yielded;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::reader::{Consistency, QueueReader};
 use crate::recipes::queue::store::ItemStore;
@@ -84,10 +87,16 @@ impl ItemStore {
             let Some(max_items) = self.max_items else {
                 return self.put_unchecked(&creates, call).map(Some);
             };
-            let mut reader = QueueReader::for_query(self, Consistency::MayLag, call);
-            let names = self.put_bounded(max_items, &creates, when_no_room, &mut reader)?;
-            reader.finish();
-            Ok(names)
+            let put = |call: &Call<'_>| {
+                let mut reader = QueueReader::for_query(self, Consistency::MayLag, call);
+                let names = self.put_bounded(max_items, &creates, when_no_room, &mut reader)?;
+                reader.finish();
+                Ok(names)
+            };
+            match when_no_room {
+                WhenNoRoom::Return => Ok(call.try_to(put)?.flatten()),
+                WhenNoRoom::WaitUntil(_) => put(call),
+            }
         })
     }
 
@@ -137,11 +146,22 @@ impl ItemStore {
         // Unchecked puts do not change the version. So without a `sync`, a server that lags could
         // show room in a queue that was full before this call.
         let mut consistency = Consistency::Synced;
+        let mut competitor = self.producer_turns.competitor(&self.target);
+        // The node's version when the call last found the queue full.
+        let mut version_when_full = None;
         loop {
+            let started = Instant::now();
             let (data, stat) = self.read_node(consistency, call)?;
             consistency = Consistency::MayLag;
             let mut count = usize::try_from(stat.num_children).unwrap_or(0);
             if count > max_count {
+                // A new version shows that there was room, and that another producer has got it.
+                if version_when_full.replace(stat.version).is_some_and(|it| it != stat.version) {
+                    competitor.note_conflict(call)?;
+                    version_when_full = None;
+                    continue;
+                }
+                call.set_awaited(None);
                 // Some of the children may not be items.
                 count = match when_no_room {
                     WhenNoRoom::Return => reader.count_at(&stat)?,
@@ -156,6 +176,9 @@ impl ItemStore {
                 return self.put_unchecked(creates, call).map(Some);
             }
 
+            if competitor.yield_to_line(call)? == Yielded::Yes {
+                continue;
+            }
             let rewrite =
                 Transaction::new().set_data(&*self.target.path, data.as_slice(), stat.version);
             let transaction = creates.iter().cloned().fold(rewrite, Transaction::op);
@@ -164,7 +187,7 @@ impl ItemStore {
                 // Another bounded put was faster, or somebody has deleted the queue.
                 Err(Error::Transaction {
                     index: 0, code: Code::BadVersion | Code::NoNode, ..
-                }) => {}
+                }) => competitor.back_off(started.elapsed(), call)?,
                 Err(error) => return Err(explain_exhaustion(error, call).with_at(call.at())),
             }
         }

@@ -76,6 +76,7 @@ impl ItemStore {
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
                 RemovalOutcome::Removed => break,
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
+                    call.set_awaited(Some("a moment without other consumers"));
                     removals.remove(index);
                 }
                 RemovalOutcome::NotApplied => {}

@@ -10,7 +10,7 @@
 //! | how does a call wait for an item, or for room? | [`wait`](super::wait) |
 
 use std::mem;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::backoff::jittered;
 use crate::client::Client;
@@ -19,6 +19,8 @@ use crate::client::watch::Watch;
 use crate::error::Result;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::turns::Competitor;
+use crate::recipes::queue::failed_items::FailedItems;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::name_cache::NameCache;
 use crate::recipes::queue::store::ItemStore;
@@ -38,6 +40,9 @@ pub(crate) struct QueueReader<'a> {
     /// A one-shot watch on the children of `holds`.
     pub(super) holds_watch: Option<Watch>,
     pub(super) consistency: Consistency,
+    pub(super) competitor: Competitor<'a>,
+    /// The items that the call skips for now. Only a [`Consumer`](super::Consumer) skips items.
+    pub(super) failed_items: Option<&'a mut FailedItems>,
     /// The number of the connection on which this call's `sync` has succeeded.
     synced_connection: Option<u64>,
     has_succeeded: bool,
@@ -73,9 +78,9 @@ pub(super) enum Consistency {
 /// Which items a call looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ItemFilter<'a> {
-    /// Items that can be taken now: they are due, and not held.
+    /// Items that can be taken now: they are due, and neither held nor skipped.
     Ready,
-    /// Items that are not held, even if they are not due yet.
+    /// Items that are neither held nor skipped, even if they are not due yet.
     Any,
     /// Items with this id.
     Id(&'a str),
@@ -86,7 +91,7 @@ pub(super) enum ItemFilter<'a> {
 pub(super) enum AfterConflict {
     /// Try the next item that was already read.
     TryNextItem,
-    /// Read the queue again, because the consumer has backed off.
+    /// Read the queue again, because the consumer has backed off, or has waited for its turn.
     ReadAgain,
 }
 
@@ -111,9 +116,30 @@ impl<'a> QueueReader<'a> {
             items_watch: None,
             holds_watch: None,
             consistency: if needs_sync { Consistency::Synced } else { Consistency::MayLag },
+            competitor: store.consumer_turns.competitor(&store.target),
+            failed_items: None,
             synced_connection: None,
             has_succeeded: false,
         }
+    }
+
+    /// Makes the reader skip the `failed_items` whose backoff has not ended.
+    pub(super) fn skipping(mut self, failed_items: Option<&'a mut FailedItems>) -> Self {
+        self.failed_items = failed_items;
+        self.update_skipped();
+        self
+    }
+
+    /// Stops skipping the failed items whose backoff has ended by now.
+    pub(super) fn update_skipped(&mut self) {
+        if let Some(failed_items) = &mut self.failed_items {
+            failed_items.begin_search(Instant::now());
+        }
+    }
+
+    /// Returns the time until which the call skips this item, if it does.
+    pub(super) fn skipped_until(&self, entry: &QueueEntry) -> Option<Instant> {
+        self.failed_items.as_ref()?.skipped_until(&entry.name)
     }
 
     /// Creates a reader that sees all items, including held items.
@@ -165,7 +191,8 @@ impl<'a> QueueReader<'a> {
         entries.filter(move |entry| match filter {
             ItemFilter::Id(id) => entry.id() == id,
             ItemFilter::Ready | ItemFilter::Any => {
-                self.holds.is_none() || !self.cache.held_names.contains(&entry.name)
+                let is_held = self.holds.is_some() && self.cache.held_names.contains(&entry.name);
+                !is_held && self.skipped_until(entry).is_none()
             }
         })
     }
@@ -173,9 +200,15 @@ impl<'a> QueueReader<'a> {
     /// Records that another consumer was faster, and backs off if that has happened twice in a row.
     /// `attempt_time` is the duration of the failed attempt.
     pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Result<AfterConflict> {
-        let Some(backoff) = self.cache.contention.note_conflict(attempt_time) else {
-            return Ok(AfterConflict::TryNextItem);
-        };
+        let backoff = self.cache.contention.note_conflict(attempt_time);
+        self.competitor.note_conflict(self.call)?;
+        if self.competitor.has_turn() {
+            return Ok(AfterConflict::ReadAgain);
+        }
+        let Some(mut backoff) = backoff else { return Ok(AfterConflict::TryNextItem) };
+        if self.call.is_try_only() {
+            backoff = backoff.min(attempt_time.saturating_mul(2));
+        }
         // The backoff ends when the other consumers have probably taken the remaining items. The
         // count stops at the number of items that they can take during the full backoff.
         let max_count = backoff.div_duration_f64(attempt_time).ceil() as usize;

@@ -14,6 +14,8 @@ use std::time::Instant;
 
 use crate::error::Result;
 use crate::proto::stat::Stat;
+use crate::recipes::common::turns::Yielded;
+use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
 use crate::recipes::queue::kind::QueueEntry;
 use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
@@ -42,8 +44,39 @@ enum RoundOutcome {
 }
 
 impl QueueReader<'_> {
-    /// Reads the first `max` items that are ready.
+    /// Reads the first `max` items that are ready, for a consumer that then tries to take them.
     pub(super) fn read_ready(&mut self, max: usize) -> Result<SearchOutcome> {
+        loop {
+            let mut batch = match self.find_ready(max)? {
+                SearchOutcome::Found(batch) => batch,
+                nothing => return Ok(nothing),
+            };
+            self.remove_skipped(&mut batch);
+            if !batch.nodes.is_empty() && self.competitor.yield_to_line(self.call)? == Yielded::No {
+                return Ok(SearchOutcome::Found(batch));
+            }
+        }
+    }
+
+    /// Removes the failed items from `batch` that the call must skip. Another consumer has requeued
+    /// these items, so only their content shows which items they are.
+    fn remove_skipped(&mut self, batch: &mut ItemBatch) {
+        let Some(failed_items) = self.failed_items.as_mut().filter(|it| !it.is_empty()) else {
+            return;
+        };
+        let kind = self.store.kind;
+        let now = Instant::now();
+        batch.nodes.retain(|node| {
+            let payloads = node.content.as_ref().ok().and_then(|(data, _)| kind.unpack(data));
+            let Some(payload) = payloads.as_ref().and_then(|all| all.first()) else { return true };
+            let key = ItemKey::of_content(payload, node.entry.id());
+            failed_items.note_name(&node.entry.name, key, now);
+            failed_items.skipped_until(&node.entry.name).is_none()
+        });
+    }
+
+    /// Reads the first `max` items that are ready, as far as their names show.
+    fn find_ready(&mut self, max: usize) -> Result<SearchOutcome> {
         if self.cache_state != CacheState::JustListed {
             return self.search(ItemFilter::Ready, max);
         }
@@ -133,6 +166,11 @@ impl QueueReader<'_> {
                 self.note_conflict(started.elapsed())?;
             }
             stale_count = stale_count.min(MAX_BATCH_LEN);
+            // The estimate may be too high, and then the next round would read large items in vain.
+            if stale_count > 0 && self.cache.contention.has_large_items() {
+                self.remove_stale_names(self.window(filter, max.saturating_add(stale_count)))?;
+                stale_count = 0;
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::CreateMode;
 use crate::error::Result;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::turns::{Race, Turns};
 use crate::recipes::queue::directory::QueueDirectory;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::name_cache::NameCachePool;
@@ -22,11 +23,21 @@ pub(crate) struct ItemStore {
     pub(crate) max_items: Option<usize>,
     pub(crate) directory: Arc<QueueDirectory>,
     pub(crate) caches: Arc<NameCachePool>,
+    pub(crate) consumer_turns: Arc<Turns>,
+    pub(crate) producer_turns: Arc<Turns>,
 }
 
 impl ItemStore {
     pub(crate) fn new(target: Target, kind: QueueKind) -> Self {
-        Self { target, kind, max_items: None, directory: Arc::default(), caches: Arc::default() }
+        Self {
+            target,
+            kind,
+            max_items: None,
+            directory: Arc::default(),
+            caches: Arc::default(),
+            consumer_turns: Arc::new(Turns::new(Race::Take)),
+            producer_turns: Arc::new(Turns::new(Race::Write)),
+        }
     }
 
     /// Changes the kind. The kind decides which children are items, so the cached names are

@@ -15,6 +15,7 @@ use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
 use crate::recipes::queue::curator_format;
+use crate::recipes::queue::failed_items::FailedItems;
 use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::reader::{AfterConflict, Consistency, QueueReader};
@@ -42,7 +43,7 @@ impl ItemStore {
         self.target.run(deadline, ("take", "an item"), |call| {
             // A call that waits returns at least one item, so the loop only avoids an `unwrap`.
             loop {
-                if let Some(item) = self.take_in_call(1, WhenEmpty::Wait, call)?.pop() {
+                if let Some(item) = self.take_in_call(1, WhenEmpty::Wait, None, call)?.pop() {
                     return Ok(item);
                 }
             }
@@ -56,14 +57,14 @@ impl ItemStore {
         max: usize,
         deadline: Deadline,
     ) -> Result<Vec<Item>> {
-        let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Wait, call);
+        let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Wait, None, call);
         self.target.run(deadline, (op, "an item"), take)
     }
 
     /// Takes up to `max` items that are ready now.
     pub(crate) fn try_take(&self, op: &'static str, max: usize) -> Result<Vec<Item>> {
-        let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Return, call);
-        self.target.run(self.target.deadline(), op, take)
+        let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Return, None, call);
+        Ok(self.target.try_run((op, "an item"), take)?.unwrap_or_default())
     }
 
     /// Takes up to `max` items, within a running call.
@@ -71,12 +72,14 @@ impl ItemStore {
         &self,
         max: usize,
         when_empty: WhenEmpty,
+        failed_items: Option<&mut FailedItems>,
         call: &Call<'_>,
     ) -> Result<Vec<Item>> {
         if max == 0 {
             return Ok(Vec::new());
         }
-        let mut reader = QueueReader::for_consumer(self, None, &self.target.client, call);
+        let mut reader =
+            QueueReader::for_consumer(self, None, &self.target.client, call).skipping(failed_items);
         reader.cache.contention.begin_call();
         let mut items = Vec::new();
         while items.is_empty() {

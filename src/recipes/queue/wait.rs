@@ -26,17 +26,21 @@ pub(super) enum RoomCheck {
 
 impl QueueReader<'_> {
     /// Continues after a search has found no item. If the call has no watches yet, sets them.
-    /// Otherwise sleeps until a watch fires or an item is due. In both cases the caller must search
-    /// again.
+    /// Otherwise sleeps until a watch fires, an item is due, or a skipped item may be retried. In
+    /// both cases the caller must search again.
     ///
     /// The watches are set this late because removing an unused watch costs a request.
     pub(super) fn watch_or_wait(&mut self) -> Result<()> {
         self.cache.contention.reset_backoff();
+        self.competitor.reset();
+        self.call.set_awaited(None);
         if !self.has_watches() {
             return self.set_watches();
         }
         let first_due_ms = self.matching(ItemFilter::Any).next().map(|first| first.rank);
-        self.sleep(first_due_ms)?;
+        let first_retry = self.cache.entries.iter().filter_map(|it| self.skipped_until(it)).min();
+        self.sleep(first_due_ms, Deadline(first_retry))?;
+        self.update_skipped();
         self.cache_state = CacheState::Unverified;
 
         // Chooses where the next search gets its names.
@@ -77,7 +81,7 @@ impl QueueReader<'_> {
         if count <= max_count {
             return Ok(RoomCheck::HasRoom { count });
         }
-        self.sleep(None)?;
+        self.sleep(None, Deadline::NEVER)?;
         Ok(RoomCheck::ReadAgain)
     }
 
@@ -120,9 +124,9 @@ impl QueueReader<'_> {
         self.list_with_watch()
     }
 
-    /// Sleeps until a watch has an event or may have missed one, or until the wall clock shows
-    /// `due_ms`.
-    fn sleep(&mut self, due_ms: Option<i64>) -> Result<()> {
+    /// Sleeps until a watch has an event or may have missed one, until the wall clock shows
+    /// `due_ms`, or until `end`.
+    fn sleep(&mut self, due_ms: Option<i64>, end: Deadline) -> Result<()> {
         self.cache.note_watch_used();
         let (items_watch, coverage) = match (&self.items_watch, self.cache.watch()) {
             (Some(one_shot), _) => (one_shot, WatchCoverage::ChangesUntilReconnect),
@@ -133,16 +137,17 @@ impl QueueReader<'_> {
         let watches: Vec<_> = [items_watch].into_iter().chain(&self.holds_watch).collect();
         let reread = self.client.scope().schedule_reread(coverage);
         loop {
-            let mut until = Deadline::NEVER;
+            let mut until = end;
             if let Some(due_ms) = due_ms {
                 let left_ms = due_ms.saturating_sub(clock::now_ms());
                 if left_ms <= 0 {
                     return Ok(());
                 }
                 let left = Duration::from_millis(left_ms.unsigned_abs());
-                until = Deadline::after(left.min(CLOCK_POLL_INTERVAL));
+                until = until.min(Deadline::after(left.min(CLOCK_POLL_INTERVAL)));
             }
-            if self.call.wait_for_reread(&watches, reread, until)? != WakeReason::Deadline {
+            let reason = self.call.wait_for_reread(&watches, reread, until)?;
+            if reason != WakeReason::Deadline || end.is_over() {
                 return Ok(());
             }
         }

@@ -24,8 +24,9 @@ use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
+use crate::recipes::common::turns::Yielded;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::value::atomic::{AtomicValue, CasOutcome, Change, back_off};
+use crate::recipes::value::atomic::{AtomicValue, CasOutcome, Change};
 use crate::session::state::SessionState;
 
 /// The unfinished additions of one client to one counter.
@@ -189,9 +190,13 @@ impl Additions {
 
     /// Reads and writes the node until the writer's own addition is applied, or its function fails.
     fn write(&self, own: &Addition, value: &AtomicValue, call: &Call<'_>) -> Result<NextAction> {
-        let _guard = WriterGuard { queue: &self.queue };
+        let mut guard = WriterGuard { queue: &self.queue, next: NextWriter::Oldest };
+        let mut competitor = value.competitor();
         let client = &value.target().client;
         loop {
+            if competitor.yield_to_line(call)? == Yielded::Yes {
+                self.queue.lock().count_conflict(own);
+            }
             let started = Instant::now();
             let (before, stat) = value.read(call)?;
             let Ok(after) = (own.add_to)(&before) else { return Ok(NextAction::AddAlone) };
@@ -209,12 +214,16 @@ impl Additions {
             // batch goes back to the queue, and this loop retries.
             match value.compare_and_set(stat.as_ref(), &batch.data, Repeat::Never, &write_call) {
                 Ok(CasOutcome::Applied) => {
+                    guard.next = NextWriter::LatestDeadline;
                     batch.notify_applied();
                     return Ok(NextAction::Return(DataChange { before, after }));
                 }
                 Ok(CasOutcome::NotApplied) => {
-                    self.note_conflict(own, batch);
-                    back_off(own.conflicts(), started.elapsed(), call)?;
+                    let mut queue = self.queue.lock();
+                    queue.put_back(batch);
+                    queue.count_conflict(own);
+                    drop(queue);
+                    competitor.back_off(started.elapsed(), call)?;
                 }
                 Err(error) if error.applied() == Applied::Unknown => {
                     // `compare_and_set` has already tried to resolve the write, within the writer's
@@ -231,26 +240,27 @@ impl Additions {
             }
         }
     }
-
-    /// Returns a batch to the queue, and counts a conflict for every unfinished addition.
-    fn note_conflict(&self, own: &Addition, batch: AdditionBatch) {
-        let mut queue = self.queue.lock();
-        queue.put_back(batch);
-        own.count_conflict();
-        for addition in &queue.waiting {
-            addition.count_conflict();
-        }
-    }
 }
 
 /// Appoints the next writer when it is dropped.
 struct WriterGuard<'a> {
     queue: &'a Mutex<AdditionQueue>,
+    next: NextWriter,
+}
+
+/// Which waiting caller becomes the writer.
+#[derive(Clone, Copy)]
+enum NextWriter {
+    /// The last write has succeeded. The caller with the latest deadline can batch all the others.
+    LatestDeadline,
+    /// The last writer has failed, and the next may fail too. Then only the writer learns the
+    /// cause, so the callers must become the writer in the order of their arrival.
+    Oldest,
 }
 
 impl Drop for WriterGuard<'_> {
     fn drop(&mut self) {
-        self.queue.lock().appoint_writer();
+        self.queue.lock().appoint_writer(self.next);
     }
 }
 
@@ -287,10 +297,22 @@ impl AdditionQueue {
         self.waiting.splice(..0, additions);
     }
 
-    /// Makes the caller with the latest deadline the writer, because it can batch all the others.
-    fn appoint_writer(&mut self) {
-        let latest = self.waiting.iter().max_by_key(|addition| end_of(addition.deadline));
-        let Some(writer) = latest.cloned() else {
+    /// Counts a conflict for the writer's addition, and for every waiting addition.
+    fn count_conflict(&self, writer: &Addition) {
+        writer.count_conflict();
+        for addition in &self.waiting {
+            addition.count_conflict();
+        }
+    }
+
+    fn appoint_writer(&mut self, next: NextWriter) {
+        let writer = match next {
+            NextWriter::LatestDeadline => {
+                self.waiting.iter().max_by_key(|addition| end_of(addition.deadline))
+            }
+            NextWriter::Oldest => self.waiting.first(),
+        };
+        let Some(writer) = writer.cloned() else {
             self.has_writer = false;
             return;
         };

@@ -10,6 +10,7 @@
 //! cannot tell who changed it, and the error says that the outcome is unknown.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
@@ -24,6 +25,7 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::turns::{Competitor, Race, Turns};
 use crate::recipes::lock::mutex::Lock;
 use crate::recipes::value::update_queue::UpdateQueue;
 use crate::recipes::watch::snapshot::is_same_data;
@@ -49,7 +51,8 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// [`applied`](crate::Error::applied) returns [`Applied::Unknown`].
 ///
 /// # What it does not promise
-/// * Fairness: the first to write wins, and the others read again.
+/// * First come, first served: the first to write wins, and the others read again. An update that
+///   keeps losing [gets a turn](crate::recipes#races-and-turns).
 /// * To notice that the node was deleted and created again: if its version happens to be the same,
 ///   the update succeeds.
 ///
@@ -63,6 +66,7 @@ use crate::recipes::watch::snapshot::is_same_data;
 pub struct AtomicValue {
     target: Target,
     promotion: Option<Promotion>,
+    turns: Arc<Turns>,
 }
 
 /// The lock that an update acquires after `tries` conflicts.
@@ -109,7 +113,8 @@ impl AtomicValue {
 
     /// Creates a handle whose errors name `recipe`.
     pub(crate) fn for_recipe(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
-        Ok(Self { target: Target::new(client, recipe, path)?, promotion: None })
+        let target = Target::new(client, recipe, path)?;
+        Ok(Self { target, promotion: None, turns: Arc::new(Turns::new(Race::Write)) })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -271,10 +276,14 @@ impl AtomicValue {
         let mut ticket = None;
         let mut lock_guard = None;
         let mut needs_sync = false;
+        let mut competitor = self.competitor();
         loop {
             let must_queue = ticket.is_none() && !self.has_promotion();
             if must_queue && (conflicts > 0 || !update_queue.is_empty()) {
                 ticket = Some(update_queue.wait_for_turn(call));
+            }
+            if lock_guard.is_none() {
+                competitor.yield_to_line(call)?;
             }
             let started = Instant::now();
             if let Some(change) = self.attempt(call, &mut needs_sync, &mut change)? {
@@ -287,7 +296,7 @@ impl AtomicValue {
                     // too.
                     lock_guard = Some(lock.clone().into_queue().acquire_in_call(call)?);
                 }
-                _ => back_off(conflicts, started.elapsed(), call)?,
+                _ => competitor.back_off(started.elapsed(), call)?,
             }
         }
     }
@@ -295,6 +304,11 @@ impl AtomicValue {
     /// Whether an update may wait for a lock. Other updates must not queue behind such an update.
     pub(super) fn has_promotion(&self) -> bool {
         self.promotion.is_some()
+    }
+
+    /// Enters the race for the next write.
+    pub(super) fn competitor(&self) -> Competitor<'_> {
+        self.turns.competitor(&self.target)
     }
 
     pub(super) fn target(&self) -> &Target {
@@ -462,29 +476,6 @@ fn infallible(
 ) -> impl FnMut(&[u8]) -> Result<Option<Vec<u8>>> {
     move |old| Ok(change(old))
 }
-
-/// Sleeps for a random time from the second conflict on, so that competing writers spread out.
-///
-/// The backoff grows with `attempt_time`, the duration of the failed attempt. That time reflects
-/// both the distance to the servers and the number of writers.
-pub(super) fn back_off(conflicts: u32, attempt_time: Duration, call: &Call<'_>) -> Result<()> {
-    let max_backoff = match conflicts {
-        0 | 1 => return Ok(()),
-        2..=32 => {
-            let step = attempt_time.saturating_mul(4).clamp(MIN_BACKOFF_STEP, MAX_BACKOFF_STEP);
-            step * conflicts
-        }
-        // The other writers do not seem to back off, so only frequent attempts can find a gap.
-        _ => Duration::from_millis(20),
-    };
-    call.back_off(max_backoff.mul_f64(fastrand::f64()))
-}
-
-/// The minimum time that each conflict adds to the backoff.
-const MIN_BACKOFF_STEP: Duration = Duration::from_micros(500);
-
-/// The maximum time that each conflict adds to the backoff.
-const MAX_BACKOFF_STEP: Duration = Duration::from_millis(25);
 
 impl fmt::Debug for AtomicValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

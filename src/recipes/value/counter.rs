@@ -41,7 +41,8 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// returns [`Unknown`](crate::Applied::Unknown).
 ///
 /// # What it does not promise
-/// * To be fast across processes: processes that add at the same time slow each other down.
+/// * To be fast across processes: processes that add at the same time slow each other down. A
+///   process that keeps losing [gets a turn](crate::recipes#races-and-turns).
 /// * To count as part of a transaction. To count each item of a
 ///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
 ///   `set_data` with its version to

@@ -17,8 +17,8 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::turns::{Race, Turns};
 use crate::recipes::lock::guard::Hold;
-use crate::recipes::value::atomic::back_off;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
 use crate::recipes::watch::snapshot::is_same_data;
@@ -53,6 +53,7 @@ use crate::recipes::watch::snapshot::is_same_data;
 pub struct Modeled<T> {
     pub(crate) target: Target,
     pub(crate) codec: Codec<T>,
+    turns: Arc<Turns>,
 }
 
 impl<T> Modeled<T> {
@@ -61,7 +62,8 @@ impl<T> Modeled<T> {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str, codec: Codec<T>) -> Result<Self> {
-        Ok(Self { target: Target::new(client, "modeled", path)?, codec })
+        let target = Target::new(client, "modeled", path)?;
+        Ok(Self { target, codec, turns: Arc::new(Turns::new(Race::Write)) })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -81,8 +83,8 @@ impl<T> Modeled<T> {
     /// # Errors
     /// [`Error::Invalid`] if `name` is not a legal name of a node.
     pub fn child(&self, name: &str) -> Result<Self> {
-        let target = children::child_target(&self.target, "child", name)?;
-        Ok(Self { target, codec: self.codec.clone() })
+        let target = children::child(&self.target, "child", name)?;
+        Ok(Self { target, codec: self.codec.clone(), turns: Arc::new(Turns::new(Race::Write)) })
     }
 
     /// Returns the value and the node's [`Stat`]. Pass its version to [`set`](Self::set) to write
@@ -263,8 +265,9 @@ impl<T> Modeled<T> {
         call: &Call<'_>,
     ) -> Result<Stat> {
         let mut needs_sync = false;
-        let mut conflicts = 0_u32;
+        let mut competitor = self.turns.competitor(&self.target);
         loop {
+            competitor.yield_to_line(call)?;
             let started = Instant::now();
             let read = if needs_sync { self.read_synced(call) } else { self.read(call) };
             let (value, stat) = match read {
@@ -289,9 +292,7 @@ impl<T> Modeled<T> {
             };
             match self.set_in_call(&self.encode("update", &value)?, stat.version.into(), call) {
                 Err(error) if error.code() == Some(Code::BadVersion) => {
-                    conflicts = conflicts.saturating_add(1);
-                    call.check()?;
-                    back_off(conflicts, started.elapsed(), call)?;
+                    competitor.back_off(started.elapsed(), call)?;
                 }
                 set => return set,
             }
@@ -394,7 +395,7 @@ impl<T: Send + Sync + 'static> Modeled<T> {
 
 impl<T> Clone for Modeled<T> {
     fn clone(&self) -> Self {
-        Self { target: self.target.clone(), codec: self.codec.clone() }
+        Self { target: self.target.clone(), codec: self.codec.clone(), turns: self.turns.clone() }
     }
 }
 
