@@ -175,8 +175,7 @@
 //!
 //! # The shared thread
 //!
-//! All members, registrations, persistent nodes, caches and globs of one client share one more
-//! thread, `zk-recipes`. The thread starts with the first of these recipes, and ends with the last
+//! All members, registrations, persistent nodes, caches, globs and revocations of one client share one more thread, `zk-recipes`. The thread starts with the first of these recipes, and ends with the last
 //! one or with the client. The recipes take short turns and pipeline their requests, so no recipe
 //! waits for another recipe's replies. The thread runs none of your code except the logger, and a
 //! callback that blocks does not delay it. A [`Latch`] and a [`Consumer`] run your code, so each

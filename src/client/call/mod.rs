@@ -245,7 +245,7 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         // The error says whether other clients or the servers kept the call waiting.
-        let is_served = self.has_quorum() && !self.progress.replies.is_server_silent.get();
+        let is_served = self.has_quorum() && !self.progress.reply_times.is_server_silent.get();
         Err(match self.awaited() {
             Some(awaited) if is_served => self.error(RecipeError::TimedOut { awaited }),
             _ => Error::Timeout { sent: false, at: self.at() },

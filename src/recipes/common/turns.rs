@@ -166,7 +166,7 @@ impl Competitor<'_> {
         let options = NodeOptions {
             parent: &self.line_path(),
             parent_data: &[],
-            unique: NameStyle::Kazoo.unique("__turn__"),
+            unique_name: NameStyle::Kazoo.unique_name("__turn__"),
             mode: CreateMode::EphemeralSequential,
             data: &[],
             acl: &self.target.acl,
@@ -204,7 +204,7 @@ impl Competitor<'_> {
             let line = self.list_line(call)?;
             let count_before = names.len();
             names.retain(|name| line.contains(name));
-            if reason == WakeReason::Time && names.len() == count_before {
+            if reason == WakeReason::Deadline && names.len() == count_before {
                 self.turns.stalled_names.lock().append(&mut names);
             }
         }

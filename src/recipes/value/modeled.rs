@@ -83,7 +83,7 @@ impl<T> Modeled<T> {
     /// # Errors
     /// [`Error::Invalid`] if `name` is not a legal name of a node.
     pub fn child(&self, name: &str) -> Result<Self> {
-        let target = children::child(&self.target, "child", name)?;
+        let target = children::child_target(&self.target, "child", name)?;
         Ok(Self { target, codec: self.codec.clone(), turns: Arc::new(Turns::new(Race::Write)) })
     }
 

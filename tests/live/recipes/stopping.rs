@@ -161,6 +161,7 @@ fn revoke_asks_a_holder_that_listens_to_stop() {
     let revocation = guard.revocation().expect("held");
     drop(revocation);
     proxy.drop_reply_to(ops::GET_DATA);
+    env.client().set_data(guard.path(), "other", Version::Any).expect("there");
     assert!(!guard.should_stop());
     proxy.wait_caught(1);
     await_connected(&client);

@@ -17,14 +17,6 @@ fn state(node: &NodeData) -> State {
     Some(data_state(&node.data, &node.stat))
 }
 
-/// The pages of `Cache` and `Glob`: they end at a reply that exceeds `max_reply`.
-fn ended<T>(reader: &Reader, error: &Error) -> Option<T> {
-    let is_large = matches!(error, Error::TooLarge { .. });
-    ensure!(reader.world, "a cache ends only at a large reply", is_large, "{error}");
-    reader.world.sometimes("a cache ends at a large reply", true);
-    None
-}
-
 struct CacheUser {
     cache: Cache,
     events: CacheEvents,
@@ -101,7 +93,7 @@ impl Follower for CacheUser {
             self.replay(reader, event);
         }
         if let Err(error) = self.drain(reader) {
-            return ended(reader, &error);
+            world.fail("a cache does not end", error);
         }
         if let Some(moment) = reached {
             world.assert("a fresh cache shows what was synced", self.view.has_events_up_to(moment));
@@ -208,7 +200,7 @@ impl Follower for GlobUser {
             Ok(Some(news)) => self.apply(reader, news),
             Ok(None) | Err(Error::Recipe { .. }) => {}
             Err(error) if error.is_connection() || error.is_transient() => {}
-            Err(error) => return ended(reader, &error),
+            Err(error) => world.fail("a glob does not end", error),
         }
         Some(())
     }
