@@ -87,6 +87,8 @@ pub(crate) struct Settings {
     pub(crate) read_only: bool,
     /// Whether read-only members grant sessions.
     pub(crate) local_sessions: bool,
+    /// Whether a session stays with its first member until it creates an ephemeral node.
+    pub(crate) upgrading_sessions: bool,
     /// The `digest` id that passes every ACL.
     pub(crate) super_digest: Option<Secret>,
     /// Where each member listens, for `conf` and `/zookeeper/config`. May be empty.
@@ -114,6 +116,7 @@ impl Default for Settings {
             ttl_nodes: true,
             read_only: false,
             local_sessions: true,
+            upgrading_sessions: false,
             super_digest: None,
             addresses: Vec::new(),
             keep_history: false,

@@ -123,11 +123,22 @@ impl Builder {
     /// Sets whether a [read-only](Self::read_only) member grants sessions. Defaults to true, unlike
     /// on Apache's servers.
     ///
-    /// With false, such a member answers a handshake with `NotReadOnly`, except in release 3.4. A
-    /// member with a quorum grants only sessions that the whole ensemble knows, with either value.
+    /// With false, such a member answers a handshake with `NotReadOnly`, except in release 3.4. For
+    /// members with a quorum, see [`upgrading_sessions`](Self::upgrading_sessions).
     #[doc(alias = "localSessionsEnabled")]
     pub fn local_sessions(mut self, allowed: bool) -> Self {
         self.settings.local_sessions = allowed;
+        self
+    }
+
+    /// Sets whether members with a quorum grant
+    /// [local sessions](crate::guide::sessions#local-sessions). Defaults to false.
+    ///
+    /// Until such a session has created an ephemeral node, every other member reports it as
+    /// expired. Unlike on Apache's servers, it survives a restart of its own member.
+    #[doc(alias = "localSessionsUpgradingEnabled")]
+    pub fn upgrading_sessions(mut self, enabled: bool) -> Self {
+        self.settings.upgrading_sessions = enabled;
         self
     }
 

@@ -9,10 +9,10 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use super::quorum::MemberStatus;
+use super::response::{REQUEST_OVERHEAD_BYTES, Response};
 use super::{Effect, Ensemble, Timer};
 use crate::proto::code::Code;
 use crate::server::auth::Identities;
-use crate::server::reply::ReplyFrame;
 use crate::server::watches::ConnectionId;
 
 const HANDSHAKE_TIMEOUT_MS: i64 = 10_000;
@@ -22,8 +22,6 @@ const BACKPRESSURE_REQUESTS: usize = 1000;
 const BACKPRESSURE_BYTES: usize = 4 << 20;
 /// The connection is closed if its queues exceed this size by more than one frame.
 const MAX_WAITING_BYTES: usize = 64 << 20;
-/// The bytes added to the size of each queued request, so that empty requests count too.
-pub(super) const REQUEST_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct ClientConnection {
     pub(super) member: usize,
@@ -57,33 +55,6 @@ pub(super) struct ConnectionStats {
     pub(super) packets_sent: u64,
     pub(super) last_opcode: Option<i32>,
     pub(super) last_xid: Option<i32>,
-}
-
-/// What the member sends or does when a request reaches the head of the queue.
-pub(super) enum Response {
-    Reply(ReplyFrame),
-    Frame(Vec<u8>),
-    /// A request to answer from the member's database.
-    PendingRead(Vec<u8>),
-    Close,
-    /// The place of a response that the leader has not decided yet, with the size of its request.
-    Pending(usize),
-    Nothing,
-}
-
-impl Response {
-    pub(super) fn queued_size(&self) -> usize {
-        match self {
-            Self::Reply(reply) => REQUEST_OVERHEAD_BYTES + reply.len(),
-            Self::Frame(bytes) | Self::PendingRead(bytes) => REQUEST_OVERHEAD_BYTES + bytes.len(),
-            Self::Close | Self::Nothing => REQUEST_OVERHEAD_BYTES,
-            Self::Pending(size) => *size,
-        }
-    }
-
-    fn is_pending(&self) -> bool {
-        matches!(self, Self::Pending(_))
-    }
 }
 
 impl ClientConnection {

@@ -1,8 +1,8 @@
 //! Routes a request: the member answers reads, and the leader commits writes.
 
-use super::connection::Response;
 use super::leader::LeaderAction;
 use super::quorum::MemberStatus;
+use super::response::Response;
 use super::{Effect, Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::proto::header::XID_PING;
@@ -203,6 +203,7 @@ impl Ensemble {
                     self.effects.push_back(Effect::Unimplemented(NO_QUOTAS_MESSAGE.to_owned()));
                 }
                 let (transaction, stats) = self.commit(origin, Ok(changes));
+                self.upgrade_session(session);
                 ReplyFrame::new(xid, |out| {
                     write::encode_success(
                         request,

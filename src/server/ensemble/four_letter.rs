@@ -147,7 +147,8 @@ impl MemberReport<'_> {
     }
 
     fn status_report(&self, clients: &str) -> String {
-        let EnsembleMember { packets_received, packets_sent, reported_zxid: zxid, .. } = self.member;
+        let EnsembleMember { packets_received, packets_sent, reported_zxid: zxid, .. } =
+            self.member;
         let (notice, proposals) = match self.role {
             Role::ReadOnly => ("READ-ONLY mode; serving only read-only clients\n", ""),
             Role::Leader => ("", "Proposal sizes last/min/max: -1/-1/-1\n"),

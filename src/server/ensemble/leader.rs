@@ -12,11 +12,11 @@
 
 use std::collections::VecDeque;
 
-use super::connection::{REQUEST_OVERHEAD_BYTES, Response};
-use super::sessions::Handshake;
+use super::response::{REQUEST_OVERHEAD_BYTES, Response};
 use super::{Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
+use crate::secret::Secret;
 use crate::server::auth::Identities;
 use crate::server::watches::ConnectionId;
 
@@ -28,6 +28,15 @@ pub(super) struct LeaderRequest {
     member: usize,
     origin: RequestOrigin,
     action: LeaderAction,
+}
+
+/// A handshake that its member has admitted.
+pub(super) struct Handshake {
+    pub(super) connection: ConnectionId,
+    /// The session timeout to grant.
+    pub(super) timeout: i64,
+    pub(super) password: Secret,
+    pub(super) has_read_only_flag: bool,
 }
 
 pub(super) enum LeaderAction {

@@ -6,6 +6,7 @@ mod four_letter;
 pub(super) mod inspect;
 mod leader;
 pub(super) mod quorum;
+mod response;
 mod sessions;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -77,6 +78,9 @@ pub(crate) struct Ensemble {
     proposals: RequestQueue,
     /// The member at which each session has connected last, as the leader knows it.
     session_owners: BTreeMap<i64, usize>,
+    /// The sessions that have not created an ephemeral node yet, with the only member that accepts
+    /// each of them. Empty without `upgrading_sessions`.
+    sessions_to_upgrade: BTreeMap<i64, usize>,
     last_session_counter: i64,
     connections: BTreeMap<ConnectionId, ClientConnection>,
     last_connection_id: ConnectionId,
@@ -137,6 +141,7 @@ impl Ensemble {
             last_leader: 0,
             proposals: RequestQueue::default(),
             session_owners: BTreeMap::new(),
+            sessions_to_upgrade: BTreeMap::new(),
             last_session_counter: 0,
             connections: BTreeMap::new(),
             last_connection_id: ConnectionId(0),

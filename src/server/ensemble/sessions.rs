@@ -5,8 +5,8 @@
 
 use std::time::Instant;
 
-use super::connection::Response;
-use super::leader::LeaderAction;
+use super::leader::{Handshake, LeaderAction};
+use super::response::Response;
 use super::{Ensemble, RequestOrigin, Timer};
 use crate::proto::code::Code;
 use crate::proto::connect::{ConnectRequest, ConnectResponse};
@@ -21,15 +21,6 @@ use crate::server::watches::ConnectionId;
 
 const CREATE_SESSION_OPCODE: i32 = -10;
 const PASSWORD_LEN: usize = 16;
-
-/// A handshake that its member has admitted.
-pub(super) struct Handshake {
-    connection: ConnectionId,
-    /// The session timeout to grant.
-    timeout: i64,
-    pub(super) password: Secret,
-    has_read_only_flag: bool,
-}
 
 impl Ensemble {
     /// Expires a session now. The client sees the same as with Apache's server: the connection
@@ -89,6 +80,9 @@ impl Ensemble {
         let change = Change::OpenSession { id, timeout, password: password.clone() };
         self.commit(RequestOrigin { session: id, ..origin }, Ok(vec![change]));
         self.session_owners.insert(id, number);
+        if self.settings.upgrading_sessions {
+            self.sessions_to_upgrade.insert(id, number);
+        }
         self.timers.set(Timer::Session(id), self.expiry_time(self.now, handshake.timeout));
         self.answer_handshake(handshake, Some((id, &password)), self.database.zxid);
     }
@@ -102,7 +96,9 @@ impl Ensemble {
     ) {
         let id = origin.session;
         let record = self.database.sessions.get(&id);
-        if self.is_ending(id) || record.is_none_or(|it| it.password != handshake.password) {
+        let is_unknown = record.is_none_or(|it| it.password != handshake.password)
+            || self.sessions_to_upgrade.get(&id).is_some_and(|first| *first != number);
+        if self.is_ending(id) || is_unknown {
             return self.answer_handshake(handshake, None, 0);
         }
         self.session_owners.insert(id, number);
@@ -114,6 +110,13 @@ impl Ensemble {
         if self.has_uncommitted_write(number, id) {
             let barrier = LeaderAction::Barrier(handshake.connection, Response::Nothing);
             self.forward(handshake.connection, origin, barrier);
+        }
+    }
+
+    /// Lets every member accept the session, if it has an ephemeral node.
+    pub(super) fn upgrade_session(&mut self, id: i64) {
+        if self.database.sessions.get(&id).is_some_and(|it| !it.ephemerals.is_empty()) {
+            self.sessions_to_upgrade.remove(&id);
         }
     }
 
@@ -277,6 +280,7 @@ impl Ensemble {
     pub(super) fn end_session(&mut self, origin: RequestOrigin) {
         let id = origin.session;
         self.session_owners.remove(&id);
+        self.sessions_to_upgrade.remove(&id);
         let nodes = self.database.sessions.get(&id).into_iter().flat_map(|it| &it.ephemerals);
         let deletes = nodes.map(|path| Change::Delete { path: path.to_string() });
         let mut changes = shuffled(deletes, self.settings.seed, self.database.zxid);

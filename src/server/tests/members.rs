@@ -204,12 +204,25 @@ fn a_read_only_member_without_local_sessions_grants_none_after_release_3_4() {
     for (release, grants) in [(Release::V3_9, false), (Release::V3_4, true)] {
         let settings = Settings { read_only: true, local_sessions: false, ..Settings::default() };
         let (mut w, ..) = world(Settings { release, ..settings });
-        w.zk.stop(2, w.now).and(w.zk.stop(3, w.now)).unwrap();
+        w.zk.stop(2, w.now).and_then(|()| w.zk.stop(3, w.now)).unwrap();
         let id = w.dial(1, &hello(None, 0, true));
         let heard = w.heard(id);
         assert_eq!(w.zk.session_of(id).is_some(), grants);
         assert_eq!(heard[0].reply().0.err == Code::NotReadOnly.raw(), !grants);
     }
+}
+
+#[test]
+fn only_its_own_member_accepts_a_local_session_until_its_first_ephemeral_node() {
+    let mut w =
+        World::new(Settings { members: 3, upgrading_sessions: true, ..Settings::default() });
+    let a = w.connect(1);
+    w.ok(&a, &create("/persistent", 0));
+    assert_eq!(w.reconnect(2, &a).session(), 0);
+    let back = w.reconnect(1, &a);
+    assert_eq!(back.session(), a.session());
+    w.ok(&back, &create("/ephemeral", EPHEMERAL));
+    assert_eq!(w.reconnect(2, &a).session(), a.session());
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_late_write_has_the_identities_of_its_closed_connection() {
 
 #[test]
 fn a_write_that_hung_at_a_follower_is_refused_once_its_session_has_moved() {
-    let mut w = World::new(Settings { members: 3, history: true, ..Settings::default() });
+    let mut w = World::new(Settings { members: 3, keep_history: true, ..Settings::default() });
     let a = w.connect(FOLLOWER);
     w.isolate(&[FOLLOWER]);
     w.abandon(&a, &create("/late", 0));
@@ -76,7 +76,7 @@ fn a_write_that_hung_at_a_follower_is_lost_with_the_followers_leader() {
     let ends: [fn(&mut World); 3] = [
         |w| w.pass(10_000),
         |w| w.zk.elect(LEADER, w.now).unwrap(),
-        |w| w.zk.stop(FOLLOWER, w.now).and(w.zk.start(FOLLOWER, w.now)).unwrap(),
+        |w| w.zk.stop(FOLLOWER, w.now).and_then(|()| w.zk.start(FOLLOWER, w.now)).unwrap(),
     ];
     for end in ends {
         // The session outlasts the sync limit.

@@ -54,8 +54,9 @@ fn builder(options: &Options) -> Builder {
             "-Dreadonlymode.enabled" => builder.read_only(value == "true"),
             "-Dzookeeper.extendedTypesEnabled" => builder.ttl_nodes(value == "true"),
             "localSessionsEnabled" => builder.local_sessions(value == "true"),
-            // A member joins at once, and has no local session to upgrade while it has a quorum.
-            "initLimit" | "localSessionsUpgradingEnabled" => builder,
+            "localSessionsUpgradingEnabled" => builder.upgrading_sessions(value == "true"),
+            // A member joins at once.
+            "initLimit" => builder,
             // It answers each request as it reads it, so none waits long enough to be throttled.
             _ if key.contains("throttle") => builder,
             _ => needs_apache(setting),
@@ -167,7 +168,8 @@ impl Host for Embedded {
     }
 }
 
-/// Returns the entry as Apache's log has it, but without the checks of a multi and without versions.
+/// Returns the entry as Apache's log has it, but without the checks of a multi and without
+/// versions.
 fn txn(entry: &HistoryEntry) -> Txn {
     let change = |change: &Change| {
         let (op, path, data) = match change {
