@@ -236,7 +236,12 @@ impl Kernel {
             self.events.pop_front();
         }
         let text = text.to_owned();
-        self.events.push_back(LogEntry { time: self.now, thread: self.running_thread, text, is_debug });
+        self.events.push_back(LogEntry {
+            time: self.now,
+            thread: self.running_thread,
+            text,
+            is_debug,
+        });
     }
 
     /// Adds printed text to the events. `eprintln!` writes a line in several pieces.

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::Queue;
-use zookeeper_blocking::{Acl, Applied, Client, Code, Error, Permissions, Version};
+use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, Version};
 
 use super::work::{Form, Handle, NODE, Work};
 use super::{Cluster, ROOT, round_trip};
@@ -39,8 +39,10 @@ struct Ledger {
     callers: Vec<Caller>,
     turns: u64,
     calls: u64,
-    /// Calls that have failed, and may have changed the node.
-    unknown_outcomes: usize,
+    /// Calls that have lost their replies through the servers' fault.
+    lost_replies: u64,
+    first_wrong_error: Option<String>,
+    first_slow_try: Option<String>,
     requests: u64,
     refused_writes: u64,
 }
@@ -81,8 +83,10 @@ pub fn run(cluster: Cluster) {
         supply.step();
         contest.check_turns(threads);
     }
-    contest.check_requests(threads as u64);
+    // The most serious fault is reported.
     supply.check_items();
+    contest.check_results();
+    contest.check_requests(threads as u64);
 }
 
 impl Contest {
@@ -107,7 +111,7 @@ impl Contest {
         let handle = self.work.open(&client.with_timeout(rival.call_timeout), root);
         thread::scope(|scope| {
             for _ in 0..rival.threads {
-                scope.spawn(|| self.call_until_over(rival, &handle));
+                scope.spawn(|| self.call_until_over(rival, &handle, &client));
             }
             while rival.cancels && !self.is_over.load(SeqCst) {
                 thread::sleep(self.cluster.sim.duration(millis(20)..=secs(2)));
@@ -118,7 +122,7 @@ impl Contest {
         self.count_requests(&client);
     }
 
-    fn call_until_over(self, rival: Rival, handle: &Handle) {
+    fn call_until_over(self, rival: Rival, handle: &Handle, client: &Client) {
         let sim = self.cluster.sim;
         let waits_since = sim.now();
         let mut ledger = self.ledger.lock();
@@ -129,19 +133,22 @@ impl Contest {
 
         while !self.is_over.load(SeqCst) {
             let started = sim.now();
+            let was_connected = client.state().is_connected();
+            let disconnects = client.stats().disconnects;
             let result = (handle.call)(rival.form);
             let took = sim.now() - started;
-            ensure!(
-                sim,
-                "a try_ call returns within a few round trips",
-                rival.form == Form::Waiting || took <= 60 * round_trip(rival.delay),
-                "{rival:?} took {took:?}: {result:?}"
-            );
+            // The client may have moved to another server, or its server is old.
+            let has_reconnected = !was_connected || client.stats().disconnects > disconnects;
+            if rival.form == Form::Try && !has_reconnected && took > 60 * round_trip(rival.delay) {
+                let slow_try = format!("{rival:?} took {took:?}: {result:?}");
+                self.ledger.lock().first_slow_try.get_or_insert(slow_try);
+            }
             let is_turn = match &result {
                 Ok(has_succeeded) => *has_succeeded,
-                Err(error) => self.check_error(rival, error),
+                Err(Error::Timeout { sent: false, .. }) if has_reconnected => false,
+                Err(error) => self.record_error(rival, error),
             };
-            self.record(index, is_turn, result.is_err_and(|it| it.applied() != Applied::No));
+            self.record(index, is_turn);
             if !is_turn || rival.form == Form::Try {
                 thread::sleep(sim.duration(millis(10)..=millis(200)));
             }
@@ -149,27 +156,26 @@ impl Contest {
     }
 
     /// Returns whether the error is the refusal that the call deserves.
-    fn check_error(self, rival: Rival, error: &Error) -> bool {
+    fn record_error(self, rival: Rival, error: &Error) -> bool {
         if self.is_forbidden && error.code() == Some(Code::NoAuth) {
             return true;
         }
         // A plain call has no error for rivals if its first attempt has not ended yet.
         let is_excused = self.work == Work::ClientUpdate && rival.call_timeout < DEFAULT_TIMEOUT;
         let blames_rivals = error.recipe().is_some() || error.code() == Some(Code::BadVersion);
-        ensure!(
-            self.cluster.sim,
-            "an error names the true cause",
-            blames_rivals || is_excused,
-            "{rival:?}: {error}"
-        );
+        let mut ledger = self.ledger.lock();
+        if self.cluster.may_have_caused(error) {
+            ledger.lost_replies += 1;
+        } else if !blames_rivals && !is_excused {
+            ledger.first_wrong_error.get_or_insert_with(|| format!("{rival:?}: {error}"));
+        }
         false
     }
 
-    fn record(self, index: usize, is_turn: bool, is_unknown: bool) {
+    fn record(self, index: usize, is_turn: bool) {
         let now = self.cluster.sim.now();
         let mut ledger = self.ledger.lock();
         ledger.calls += 1;
-        ledger.unknown_outcomes += usize::from(is_unknown);
         if is_turn {
             ledger.turns += 1;
             let total_before = ledger.turns;
@@ -209,6 +215,13 @@ impl Contest {
         if is_enough {
             self.is_over.store(true, SeqCst);
         }
+    }
+
+    fn check_results(self) {
+        let sim = self.cluster.sim;
+        let Ledger { first_wrong_error: error, first_slow_try: slow, .. } = &*self.ledger.lock();
+        ensure!(sim, "an error names the true cause", error.is_none(), "{error:?}");
+        ensure!(sim, "a try_ call returns within a few round trips", slow.is_none(), "{slow:?}");
     }
 
     fn count_requests(self, client: &Client) {
@@ -291,7 +304,7 @@ impl Supply {
             return;
         }
         let left = self.len();
-        let Ledger { turns, unknown_outcomes, .. } = *self.contest.ledger.lock();
+        let Ledger { turns, lost_replies, .. } = *self.contest.ledger.lock();
         let moved = match self.contest.work {
             Work::Take | Work::Get => self.put - left,
             Work::Put(_) => self.taken + left,
@@ -300,8 +313,8 @@ impl Supply {
         ensure!(
             self.contest.cluster.sim,
             "no item is lost",
-            moved as u64 == turns,
-            "{moved} items for {turns} successful calls; {unknown_outcomes} outcomes are unknown"
+            (turns..=turns + lost_replies).contains(&(moved as u64)),
+            "{moved} items for {turns} successful calls; {lost_replies} replies were lost"
         );
     }
 }

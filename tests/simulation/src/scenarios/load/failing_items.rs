@@ -22,7 +22,7 @@ struct Ledger {
 }
 
 pub fn run(cluster: Cluster) {
-    let Cluster { sim, zk, admin } = cluster;
+    let Cluster { sim, zk, admin, .. } = cluster;
     let is_locking = sim.chance(0.8);
     let queue = Queue::new(admin, ITEMS).unwrap().kind(KIND);
     let random_item = |data: String| Item::new(data).priority(sim.random(0..=2) as i32);

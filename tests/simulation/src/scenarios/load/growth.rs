@@ -2,7 +2,7 @@
 //! but the amount of data stays the same.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
@@ -10,12 +10,19 @@ use zookeeper_blocking::recipes::value::from_text;
 use zookeeper_blocking::recipes::{
     Cache, ChildrenWatch, Configuration, Counter, DataWatch, Lock, LockingQueue, Party, Queue,
 };
-use zookeeper_blocking::{Client, Version};
+use zookeeper_blocking::{Client, CreateMode, Stats, Version};
 
 use super::Cluster;
 use crate::world::{Shared, millis, secs};
 
-const ROUNDS: u32 = 90;
+/// The number of rounds that are compared with other rounds.
+const WINDOW: usize = 30;
+
+/// Enough to fill the slowest pool of buffers.
+const MAX_ROUNDS: usize = 3_000;
+
+/// More than the pools of all threads of a process can hold.
+const MAX_GROWTH: usize = 1_500_000;
 
 /// What a process does in each round.
 type Use = Box<dyn FnMut()>;
@@ -99,55 +106,68 @@ pub fn run(cluster: Cluster) {
     println!("{name} at {path}");
     let mut traffic = Traffic::new(cluster.admin, path);
 
-    let begun_rounds: &AtomicU32 = Box::leak(Box::default());
-    let sizes = Shared::new(Vec::with_capacity(ROUNDS as usize));
+    let begun_rounds: &AtomicUsize = Box::leak(Box::default());
+    let sizes = Shared::new(Vec::with_capacity(MAX_ROUNDS));
     sim.process("user", move || {
         let (client, root) = cluster.connect(Duration::ZERO);
+        fill_pool_of_io_thread(&client, root);
         let mut use_handle = open(&client, &format!("{root}{path}"));
-        for round in 0..ROUNDS {
+        for round in 0.. {
             while begun_rounds.load(SeqCst) == round {
                 thread::sleep(millis(100));
             }
             use_handle();
             use_handle();
             thread::sleep(millis(300));
-            let stats = client.stats();
+            cluster.check_session(&client);
+            let Stats { watches, in_flight, .. } = client.stats();
             let heap_bytes = sim.current_process().unwrap().heap_bytes();
-            sizes.lock().push(Size {
-                heap_bytes,
-                watches: stats.watches,
-                in_flight: stats.in_flight,
-            });
+            sizes.lock().push(Size { heap_bytes, watches, in_flight });
         }
-        cluster.check_session(&client);
     });
-    for round in 1..=ROUNDS {
+    // The threads' pools of buffers fill slowly, so the rounds continue until the growth ends.
+    for round in 1.. {
         if path == "/busy" {
             traffic.pass();
         }
         begun_rounds.store(round, SeqCst);
-        sim.eventually("a round ends", secs(60), || sizes.lock().len() == round as usize);
+        sim.eventually("a round ends", secs(60), || sizes.lock().len() == round);
+        let sizes = sizes.lock();
+        if round % WINDOW == 0 && is_level(&sizes) {
+            return;
+        }
+        let (first, last) = (sizes[0], sizes[round - 1]);
+        ensure!(
+            sim,
+            "a process does not grow with the work that has passed",
+            round < MAX_ROUNDS && last.heap_bytes < first.heap_bytes + MAX_GROWTH,
+            "{name}: from {first:?} to {last:?} in {round} rounds"
+        );
     }
+}
 
-    // The first third fills the pools. Sizes vary, so a late minimum is compared with an earlier
-    // maximum.
-    let sizes = sizes.lock();
-    let early = &sizes[..ROUNDS as usize / 3];
-    let late = &sizes[ROUNDS as usize - 10..];
+/// Small requests would take thousands of rounds to fill this pool. The thread keeps the buffer of
+/// each request, and takes no buffer from its pool for a large reply.
+fn fill_pool_of_io_thread(client: &Client, root: &str) {
+    let path = format!("{root}/{}", "long".repeat(450));
+    client.create(&path, [0; 3_000], CreateMode::Persistent).unwrap();
+    for _ in 0..200 {
+        client.get_data(&path).unwrap();
+    }
+}
+
+/// Whether the last three windows of `sizes` show no growth. Sizes vary, so the minimum of the last
+/// window is compared with the maximum of the first.
+fn is_level(sizes: &[Size]) -> bool {
+    let mut windows = sizes.rchunks_exact(WINDOW);
+    let (Some(late), Some(early)) = (windows.next(), windows.nth(1)) else { return false };
     let growth = |of: fn(&Size) -> usize| {
         let before = early.iter().map(of).max().unwrap_or(0);
         late.iter().map(of).min().unwrap_or(0).saturating_sub(before)
     };
-    ensure!(
-        sim,
-        "a process does not grow with the work that has passed",
-        growth(|it| it.heap_bytes) <= 16_000
-            && growth(|it| it.watches) <= 1
-            && growth(|it| it.in_flight) == 0,
-        "{name}: from {:?} to {:?}",
-        early.last(),
-        late.last()
-    );
+    growth(|it| it.heap_bytes) <= 2_000
+        && growth(|it| it.watches) == 0
+        && growth(|it| it.in_flight) == 0
 }
 
 /// Replaces items and members, and changes a value.
