@@ -74,6 +74,8 @@ set_up_musl() {
 }
 
 set_up_aarch64() {
+    # Under qemu, the tests and their servers run many times slower.
+    export ZK_TEST_TIMING=${ZK_TEST_TIMING:-3}
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64 QEMU_LD_PREFIX=/usr/aarch64-linux-gnu
     aarch64-linux-gnu-gcc -O -c -o "$home/spawn_in_qemu.o" scripts/cross/spawn_in_qemu.c
