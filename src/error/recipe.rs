@@ -12,8 +12,8 @@ pub enum RecipeError {
     #[error("cancelled")]
     Cancelled,
     /// The wait timed out although the server was reachable: another client holds the lock, the
-    /// queue is empty, the barrier is closed. If the connection was the problem, the error is
-    /// [`Error::Timeout`].
+    /// queue is empty, the barrier is closed, other callers win every race. If the connection was
+    /// the problem, the error is [`Error::Timeout`].
     #[doc(alias("LockTimeout"))]
     #[error("timed out waiting for {awaited}")]
     #[non_exhaustive]

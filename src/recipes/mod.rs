@@ -38,10 +38,11 @@
 //!   server can be reached.
 //! * A call that waits for **other clients** has three forms: `acquire` waits up to the client's
 //!   call timeout (30 s by default), `acquire_timeout` up to the given time, and `try_acquire` not
-//!   at all. `Duration::MAX` waits for ever. (`Duration::ZERO` always fails, so use the `try_` form
-//!   instead.) If the time runs out while a write is in flight, the call waits up to a second
-//!   longer for the reply. A call that waits only for a server has one form, which waits up to the
-//!   client's [call timeout](crate::Client::with_timeout).
+//!   at all. (The `try_` calls of queues and values wait briefly for
+//!   [turns](self#races-and-turns).) `Duration::MAX` waits for ever. (`Duration::ZERO` always
+//!   fails, so use the `try_` form instead.) If the time runs out while a write is in flight, the
+//!   call waits up to a second longer for the reply. A call that waits only for a server has one
+//!   form, which waits up to the client's [call timeout](crate::Client::with_timeout).
 //! * Methods called `wait_…` take their timeout as the last argument.
 //! * If a `try_` call has nothing to return yet, it returns `None` or `false`. Where `None` could
 //!   also mean "no node", it returns a [`watch::TryRecv`].
@@ -70,7 +71,7 @@
 //!
 //! | what happened | error | [`is_connection`](crate::Error::is_connection) |
 //! |---|---|---|
-//! | the servers are reachable, but another client holds the lock, the queue is empty, or the barrier is closed | [`RecipeError::TimedOut`](crate::RecipeError::TimedOut), which names what the call waited for | no |
+//! | the servers are reachable, but another client holds the lock, the queue is empty, the barrier is closed, or other callers win every race | [`RecipeError::TimedOut`](crate::RecipeError::TimedOut), which names what the call waited for | no |
 //! | no server replied, or the client was disconnected at the deadline | [`Error::Timeout`](crate::Error::Timeout) | yes |
 //!
 //! If the network fails in the middle of a call, the error can also be `TimedOut`.
@@ -97,18 +98,23 @@
 //! for its first item, and the producers of a bounded queue and the writers of a value for the next
 //! write. A near client usually wins such a race against a far client.
 //!
-//! So a call that has lost six times, and for a second, asks for a turn. It creates an ephemeral
-//! node below `<node>__takers__` or `<node>__writers__`, where `<node>` is the value's node or the
-//! parent of the items. Each handle lists that node after 16 attempts or two conflicts, and waits
-//! for the calls that it finds there. The last of these calls deletes the node again.
+//! A call that loses a race has a *conflict*. After six conflicts and at least one second, it asks
+//! for a turn: it adds an ephemeral child to a *line*. A handle reads the line in every 16th call
+//! and after two conflicts, and lets the calls in the line go first.
 //!
-//! * A turn needs the permissions to create and delete a node beside `<node>`. Without them, the
-//!   call keeps racing.
+//! * The line is the node `<node>__takers__` for consumers, and `<node>__writers__` for producers
+//!   and writers. `<node>` is the value's node or the parent of the items. Listings, caches and
+//!   exports of its parent show the line while it exists.
+//! * The last call that leaves the line deletes it. If that call's process dies, the next handle
+//!   that reads the line deletes it.
+//! * A call that may not create the line keeps racing.
 //! * Kazoo, Curator, releases before 0.1.3 and handles that make only a few calls do not wait for a
 //!   turn.
-//! * A paused call with the turn delays each other handle once, by 2 s.
-//! * `try_take`, `try_get` and `try_put` ask for a turn after six conflicts, wait at most 0.5 s for
-//!   the turns of others, and return nothing after 14 conflicts.
+//! * If the process with the turn is paused or dead, it delays each other handle once, by 2 s.
+//! * A `try_` call waits at most 0.5 s for the line, and then races. If several threads of one
+//!   handle wait like that, one of them races, and the others return nothing.
+//! * `try_take`, `try_get`, `try_put` and their `_many` forms ask for a turn after six conflicts,
+//!   and return nothing after 14.
 //!
 //! # What all recipes promise
 //!
@@ -168,18 +174,21 @@
 //!
 //! # Cost
 //!
-//! The pages of the recipes count their round trips. Two more costs apply to all recipes:
+//! The pages of the recipes count their round trips. These costs come on top:
 //!
 //! * A waiting recipe reads its nodes again every 20 s, because servers do not report every change.
 //! * A recipe that finds no node confirms that with a `sync`, which takes one more round trip.
+//! * A handle of a queue or a value [reads the line](self#races-and-turns) in every 16th call,
+//!   which takes one more round trip.
 //!
 //! # The shared thread
 //!
-//! All members, registrations, persistent nodes, caches, globs and revocations of one client share one more thread, `zk-recipes`. The thread starts with the first of these recipes, and ends with the last
-//! one or with the client. The recipes take short turns and pipeline their requests, so no recipe
-//! waits for another recipe's replies. The thread runs none of your code except the logger, and a
-//! callback that blocks does not delay it. A [`Latch`] and a [`Consumer`] run your code, so each
-//! has its own thread.
+//! All members, registrations, persistent nodes, caches, globs and revocations of one client share
+//! one more thread, `zk-recipes`. The thread starts with the first of these recipes, and ends with
+//! the last one or with the client. The recipes take short turns and pipeline their requests, so no
+//! recipe waits for another recipe's replies. The thread runs none of your code except the logger,
+//! and a callback that blocks does not delay it. A [`Latch`] and a [`Consumer`] run your code, so
+//! each has its own thread.
 
 // To add a recipe, read the head of `common/mod.rs`.
 //

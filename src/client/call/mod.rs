@@ -361,11 +361,15 @@ impl ReplyTimes {
     }
 
     /// Records that no reply came within `waited`. If earlier replies took about as long, the
-    /// server does not count as silent.
-    fn note_no_reply(&self, waited: Duration) {
-        let slowest_reply = self.slowest_reply.get();
-        self.is_server_silent
-            .set(slowest_reply.is_zero() || waited >= MIN_SILENCE.max(slowest_reply * 2));
+    /// server does not count as silent. A call that `has_met_rivals` may have had little time left
+    /// for its first request.
+    fn note_no_reply(&self, waited: Duration, has_met_rivals: bool) {
+        let min_silence = match self.slowest_reply.get() {
+            Duration::ZERO if has_met_rivals => MIN_FIRST_SILENCE,
+            Duration::ZERO => Duration::ZERO,
+            slowest_reply => MIN_SILENCE.max(slowest_reply * 2),
+        };
+        self.is_server_silent.set(waited >= min_silence);
     }
 }
 
@@ -376,6 +380,9 @@ const WOULD_WAIT_ERROR: RecipeError = RecipeError::TimedOut { awaited: "others" 
 /// without a reply.
 const MIN_SILENCE: Duration = Duration::from_millis(50);
 
+/// The same for the first request of a call that has already waited for its rivals.
+const MIN_FIRST_SILENCE: Duration = Duration::from_millis(500);
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -384,11 +391,13 @@ mod tests {
     fn deadline_between_a_request_and_its_answer_is_no_silence() {
         let ms = Duration::from_millis;
         let replies = ReplyTimes::default();
-        replies.note_no_reply(ms(1));
+        replies.note_no_reply(ms(100), true);
+        assert!(!replies.is_server_silent.get(), "rivals have used up the time");
+        replies.note_no_reply(ms(1), false);
         assert!(replies.is_server_silent.get(), "nobody has answered at all");
         replies.note_reply(ms(80), true);
         for (waited, is_server_silent) in [(20, false), (80, false), (200, true), (30, false)] {
-            replies.note_no_reply(ms(waited));
+            replies.note_no_reply(ms(waited), false);
             assert_eq!(replies.is_server_silent.get(), is_server_silent, "{waited} ms");
         }
         replies.note_reply(ms(1), false);

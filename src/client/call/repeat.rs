@@ -201,8 +201,9 @@ impl Call<'_> {
         let has_caught_up =
             || shared.abandoned_in_flight.load(Ordering::Relaxed) < MAX_ABANDONED_REQUESTS;
         if self.retries_until_deadline() && !has_caught_up() {
-            self.progress.reply_times.is_server_silent.set(true);
-            self.wait_for_condition(&[&shared.waiters], Deadline::NEVER, has_caught_up)?;
+            let started = Instant::now();
+            self.wait_for_condition(&[&shared.waiters], Deadline::NEVER, has_caught_up)
+                .map_err(|error| self.explain_missing_reply(started, error))?;
         }
         if let Some(RefusalBackoff { delay, code }) = self.take_backoff(client) {
             // The backoff ends early if the client moves from a read-only server to one with a

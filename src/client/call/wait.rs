@@ -265,13 +265,19 @@ impl Call<'_> {
         if was_sent {
             Background::of_scope(scope.clone()).count_abandoned();
         }
-        // Whether the server is silent decides which error `check` returns.
-        self.progress.reply_times.note_no_reply(sent.elapsed());
-        let error = self.check().err().unwrap_or(call_error);
+        let error = self.explain_missing_reply(sent, call_error);
         if matches!(error, Error::Timeout { .. }) {
             scope.shared.counters.timeouts.increment();
         }
         Err(error.with_maybe_applied(was_sent))
+    }
+
+    /// Returns the error of a call that has ended with `call_error`, while it waited for a reply
+    /// `since` that time. The error depends on whether the server counts as silent.
+    pub(super) fn explain_missing_reply(&self, since: Instant, call_error: Error) -> Error {
+        let has_met_rivals = self.progress.awaited.get().is_some();
+        self.progress.reply_times.note_no_reply(since.elapsed(), has_met_rivals);
+        self.check().err().unwrap_or(call_error)
     }
 
     /// Sleeps until `ready` returns something. Whenever the result of `ready` may change, one of

@@ -98,13 +98,20 @@ impl HoldAcquirer<'_> {
         reader.cache.contention.begin_call();
         while held.len() < max {
             let wanted = MAX_PENDING_HOLDS.min(max - held.len());
-            let batch = match reader.read_ready(wanted)? {
-                SearchOutcome::Found(batch) => batch,
-                SearchOutcome::Empty => break,
-                SearchOutcome::NeedsListing => {
+            let batch = match reader.read_ready(wanted) {
+                Ok(SearchOutcome::Found(batch)) => batch,
+                Ok(SearchOutcome::Empty) => break,
+                Ok(SearchOutcome::NeedsListing) => {
                     reader.list()?;
                     continue;
                 }
+                // Other consumers keep the call from getting more items.
+                Err(Error::Recipe { why: RecipeError::TimedOut { .. }, .. })
+                    if !held.is_empty() =>
+                {
+                    break;
+                }
+                Err(error) => return Err(error),
             };
             let is_last_batch = batch.nodes.len() < wanted;
             let held_before = held.len();

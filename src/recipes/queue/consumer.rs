@@ -67,9 +67,10 @@ use crate::recipes::queue::take::WhenEmpty;
 ///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and retries with a
 ///   backoff from 0.1 s to 30 s.
 /// * Items that fail do not hold up other items, whatever their priorities. That covers an item
-///   whose handler keeps failing, and an item that cannot be read or removed. Such an item stays in
-///   the queue, and the consumer skips it for the item's own backoff, from 0.1 s to 30 s. Each
-///   failure is reported. Retries take at most half of the consumer's time.
+///   whose handler keeps failing, and an item that cannot be read or removed. If such an item is
+///   still in the queue, the consumer skips it for the item's own backoff, from 0.1 s to 30 s. Each
+///   failure is reported. Retries take at most half of the consumer's time, so with
+///   many slow items they come later than that.
 /// * Dropping the consumer stops it after the current item; [`close`](Self::close) also waits for
 ///   that. A handler can notice both by [`HeldItem::should_stop`]. If the program exits in the
 ///   middle of an item, the item remains held until the session times out.
@@ -80,6 +81,11 @@ use crate::recipes::queue::take::WhenEmpty;
 /// * A backoff after an item's first failure. With [`ErrorMode::Requeue`], the consumer gets the
 ///   item again as soon as it reaches the front of the queue.
 /// * To tell items with the same content and id apart. They share one backoff.
+///
+/// # Removing an item that keeps failing
+/// To remove an unreadable item, delete the node that [`ConsumerError::Queue`] names. To remove an
+/// item whose handler fails, return `Ok` for it, or use [`ErrorMode::Delete`]. To limit the
+/// attempts, see [dead letters](super#retries-and-dead-letters).
 ///
 /// # Coming from Curator
 /// This is Curator's `QueueConsumer`. To process several items at a time, start several consumers
@@ -409,10 +415,7 @@ impl<I> ConsumerThread<'_, I> {
         let Some(name) = unreadable_item(&error, self.builder.queue.items_path()) else {
             return Err(error);
         };
-        let key = ItemKey::of_name(name);
-        let now = Instant::now();
-        self.failed_items.note_failure(key, ItemFailure::Stuck, now, now);
-        self.failed_items.note_name(name, key, now);
+        self.failed_items.note_unreadable(name, Instant::now());
         Ok(())
     }
 
@@ -444,18 +447,18 @@ impl<I> ConsumerThread<'_, I> {
         }
 
         let Some(key) = key else { return };
-        let (failure, node_options) = match settled {
+        let (failure, current_node) = match settled {
             // Another consumer has the item, or the next request waits for a connection anyway.
             Err(error) if error.is_lost() || error.is_transient() => return,
             Err(_) => (ItemFailure::Stuck, Some(node)),
-            Ok(node_options) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
-                (ItemFailure::Requeued, node_options)
+            Ok(current_node) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
+                (ItemFailure::Requeued, current_node)
             }
             Ok(_) => return self.failed_items.note_removed(key),
         };
         let now = Instant::now();
         self.failed_items.note_failure(key, failure, started, now);
-        if let Some(node) = node_options {
+        if let Some(node) = current_node {
             self.failed_items.note_name(path::name(&node), key, now);
         }
     }

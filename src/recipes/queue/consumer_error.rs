@@ -28,12 +28,14 @@ pub enum ConsumerError {
     /// The handler returned an error or panicked.
     #[non_exhaustive]
     Handler {
-        /// The path of the item's node.
+        /// The path that the item had during the call. A requeued item gets a new name.
         node: String,
         /// The error of the handler.
         source: Box<dyn StdError + Send + Sync>,
     },
-    /// No item could be taken. The consumer tries again, unless the client is closed.
+    /// The consumer could not read the queue, or one item. For an item, [`Error::at`] has its path,
+    /// and the consumer continues with the other items. It tries again, unless the client is
+    /// closed.
     #[non_exhaustive]
     Queue {
         /// The cause. Where [`applied`](Error::applied) is [`Unknown`](crate::Applied::Unknown),

@@ -3,6 +3,13 @@
 //! A failed item gets a new name whenever a consumer requeues it. So an item is recognised by its
 //! content. Its name is only a short cut that saves the read. This file sends no requests, and
 //! reads no clock.
+//!
+//! Three rules delay a retry:
+//! * The item has its own backoff.
+//! * After a retry, no item is retried for as long as that retry took. So good items get half of
+//!   the time.
+//! * Each item is retried once in a *round*, so that no priority takes all retries. The round ends
+//!   after a search that was allowed to retry an item, and found none.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -20,7 +27,7 @@ impl ItemKey {
     }
 
     /// Returns the key of an item that cannot be read, and therefore keeps its name.
-    pub(crate) fn of_name(name: &str) -> Self {
+    fn of_name(name: &str) -> Self {
         Self(BuildHasherDefault::<DefaultHasher>::default().hash_one(name))
     }
 }
@@ -44,6 +51,9 @@ pub(crate) struct FailedItems {
     next_retry: Option<Instant>,
     /// The time at which the current search began. An item is skipped or not for a whole search.
     search_time: Option<Instant>,
+    round: u64,
+    /// Whether the current search may retry an item, and no retry has failed yet.
+    has_unused_retry: bool,
     last_clean_up: Option<Instant>,
 }
 
@@ -51,17 +61,28 @@ pub(crate) struct FailedItems {
 struct FailedItem {
     failed_at: Instant,
     backoff: Duration,
+    /// The round of the last failure.
+    round: u64,
 }
 
 impl FailedItems {
-    /// Begins a search for items. Now and then it forgets the items that are probably gone.
+    /// Begins a search for items.
     pub(crate) fn begin_search(&mut self, now: Instant) {
         self.search_time = Some(now);
-        if now.duration_since(*self.last_clean_up.get_or_insert(now)) >= MEMORY_TIME {
-            self.last_clean_up = Some(now);
-            self.items.retain(|_, item| now.duration_since(item.failed_at) < MEMORY_TIME);
-            self.names.retain(|_, (_, learnt_at)| now.duration_since(*learnt_at) < MEMORY_TIME);
+        self.round += u64::from(self.has_unused_retry);
+        self.has_unused_retry = self.next_retry.is_none_or(|at| at <= now);
+    }
+
+    /// Now and then, forgets the oldest records that a queue of `queue_len` items cannot need. Age
+    /// alone proves nothing: one round can take hours.
+    pub(crate) fn forget_old(&mut self, queue_len: usize, now: Instant) {
+        if now.duration_since(*self.last_clean_up.get_or_insert(now)) < CLEAN_UP_INTERVAL {
+            return;
         }
+        self.last_clean_up = Some(now);
+        let max_len = RECORDS_PER_ITEM * queue_len;
+        keep_newest(&mut self.items, max_len, |item| item.failed_at);
+        keep_newest(&mut self.names, max_len, |(_, learnt_at)| *learnt_at);
     }
 
     /// Returns the time until which the item with this name is skipped, or `None` if the current
@@ -70,7 +91,8 @@ impl FailedItems {
         let (key, _) = self.names.get(name)?;
         let item = self.items.get(key).filter(|item| !item.backoff.is_zero())?;
         let retry_at = self.next_retry.max(Some(item.failed_at + item.backoff));
-        if retry_at > self.search_time { retry_at } else { None }
+        // For an item that only waits for the next round, this time has already passed.
+        if retry_at > self.search_time || item.round == self.round { retry_at } else { None }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -100,8 +122,16 @@ impl FailedItems {
         if last_backoff.is_some() {
             let attempt_time = now.duration_since(started).min(FAILURE_BACKOFF.max);
             self.next_retry = Some(now + attempt_time);
+            self.has_unused_retry = false;
         }
-        self.items.insert(key, FailedItem { failed_at: now, backoff });
+        self.items.insert(key, FailedItem { failed_at: now, backoff, round: self.round });
+    }
+
+    /// Records that the current search has failed, because the item with this name cannot be read.
+    pub(crate) fn note_unreadable(&mut self, name: &str, now: Instant) {
+        let key = ItemKey::of_name(name);
+        self.note_failure(key, ItemFailure::Stuck, self.search_time.unwrap_or(now), now);
+        self.note_name(name, key, now);
     }
 
     /// Records that the item has left the queue.
@@ -110,9 +140,20 @@ impl FailedItems {
     }
 }
 
-/// A record is kept for at least this long, and at most twice as long. It is well above the longest
-/// backoff, so a record that has not been renewed belongs to an item that is gone.
-const MEMORY_TIME: Duration = Duration::from_secs(300);
+/// Removes the oldest records, so that at most `max_len` remain.
+fn keep_newest<K, V>(records: &mut HashMap<K, V>, max_len: usize, time_of: fn(&V) -> Instant) {
+    let mut times: Vec<_> = records.values().map(time_of).collect();
+    times.sort_unstable();
+    if let Some(newest_removed) = times.iter().rev().nth(max_len) {
+        records.retain(|_, record| time_of(record) > *newest_removed);
+    }
+}
+
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Some records belong to items that other consumers have removed, and some names are out of date.
+/// They must not displace the records of the items in the queue.
+const RECORDS_PER_ITEM: usize = 4;
 
 #[cfg(test)]
 mod tests {
@@ -154,11 +195,29 @@ mod tests {
     }
 
     #[test]
-    fn items_that_never_come_again_are_forgotten() {
+    fn item_is_retried_again_only_after_the_other_items() {
+        let mut failed = FailedItems::default();
+        let start = Instant::now();
+        let after = |seconds: u32| start + seconds * 1_000 * MS;
+        fail(&mut failed, "a", ItemFailure::Stuck, start);
+        fail(&mut failed, "b", ItemFailure::Stuck, start);
+        failed.begin_search(after(1));
+        failed.note_failure(ItemKey::of_content(b"a", ""), ItemFailure::Stuck, after(1), after(2));
+        failed.begin_search(after(10));
+        assert_eq!((failed.skipped_until("a"), failed.skipped_until("b")), (Some(after(3)), None));
+        failed.begin_search(after(10));
+        assert_eq!(failed.skipped_until("a"), None);
+    }
+
+    #[test]
+    fn items_that_have_left_the_queue_are_forgotten() {
         let mut failed = FailedItems::default();
         let now = Instant::now();
         fail(&mut failed, "a", ItemFailure::Stuck, now);
-        failed.begin_search(now + MEMORY_TIME);
+        failed.forget_old(1, now);
+        failed.forget_old(1, now + 100 * CLEAN_UP_INTERVAL);
+        assert!(!failed.is_empty(), "the item may still be in the queue");
+        failed.forget_old(0, now + 101 * CLEAN_UP_INTERVAL);
         assert!(failed.is_empty() && failed.names.is_empty());
     }
 }

@@ -150,7 +150,7 @@ impl LockingQueue {
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
-    /// other producers are [faster 14 times](crate::recipes#races-and-turns).
+    /// other producers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -172,7 +172,7 @@ impl LockingQueue {
     }
 
     /// Like [`put_many`](Self::put_many), but returns `None` if a bounded queue has no room for all
-    /// of them now.
+    /// of them now, or if other producers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put_many`](Self::put_many).
@@ -191,8 +191,8 @@ impl LockingQueue {
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if there was no item by the
     ///   deadline.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
-    /// * [`RecipeError::Unreadable`](crate::RecipeError::Unreadable), see
-    ///   [`Queue::take`](super::Queue::take).
+    /// * [`RecipeError::Unreadable`](crate::RecipeError::Unreadable) and
+    ///   [`Code::NoAuth`](crate::Code::NoAuth), see [`Queue::take`](super::Queue::take).
     /// * [`Error::TooLarge`](crate::Error::TooLarge) if the queue is too long to be listed.
     pub fn get(&self) -> Result<HeldItem> {
         self.store.get_one(self.store.target.deadline())
@@ -207,7 +207,7 @@ impl LockingQueue {
     }
 
     /// Like [`get`](Self::get), but returns `None` if every item is held, if there is none, or if
-    /// other consumers are [faster 14 times](crate::recipes#races-and-turns). Just after a
+    /// other consumers [keep winning](crate::recipes#races-and-turns). Just after a
     /// [`HeldItem`] was dropped, its item still counts as held; [`release`](HeldItem::release)
     /// waits until it does not.
     ///
@@ -226,7 +226,8 @@ impl LockingQueue {
         self.store.get_until("get_many", max, self.store.target.deadline())
     }
 
-    /// Like [`get_many`](Self::get_many), but does not wait: returns no items if there are none.
+    /// Like [`get_many`](Self::get_many), but does not wait: returns no items if there are none, or
+    /// if other consumers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`get`](Self::get).

@@ -76,6 +76,7 @@
 //!   including other programs' items.
 //! * First come, first served. Each item that is taken wakes all producers that wait for room, and
 //!   the fastest producer wins. A producer that keeps losing [gets a turn](super#races-and-turns).
+//!   A batch gets none while smaller puts take the room that it waits for.
 //!
 //! # What they promise
 //!
@@ -127,7 +128,8 @@
 //! # Cost
 //!
 //! A put costs one round trip. A put with a limit costs two, and one more each time another put was
-//! faster. Taking an item costs three round trips, or two in a long queue.
+//! faster, or the put has waited for room. Taking an item costs three round trips, or two in a long
+//! queue.
 //!
 //! More consumers do not empty a queue faster than one consumer that does nothing else, because
 //! they all compete for the first item. For more throughput, take items in batches. A consumer that

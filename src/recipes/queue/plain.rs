@@ -124,7 +124,7 @@ impl Queue {
     }
 
     /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
-    /// other producers are [faster 14 times](crate::recipes#races-and-turns).
+    /// other producers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -146,7 +146,7 @@ impl Queue {
     }
 
     /// Like [`put_many`](Self::put_many), but returns `None` if a bounded queue has no room for all
-    /// of them now.
+    /// of them now, or if other producers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`put_many`](Self::put_many).
@@ -167,7 +167,10 @@ impl Queue {
     ///   item may have been removed, and is lost.
     /// * [`RecipeError::Unreadable`](crate::RecipeError::Unreadable) if the queue uses Curator's
     ///   format, and its first node, which the error names, has another format. The node stays, and
-    ///   blocks the items behind it until somebody removes it.
+    ///   blocks the items behind it until somebody removes it. A [`Consumer`](super::Consumer)
+    ///   skips it.
+    /// * [`Code::NoAuth`](crate::Code::NoAuth) if this client may not read the first item, which
+    ///   blocks the queue in the same way.
     /// * [`Error::TooLarge`](crate::Error::TooLarge) if the queue is too long to be listed.
     #[doc(alias = "poll")]
     pub fn take(&self) -> Result<Item> {
@@ -183,8 +186,7 @@ impl Queue {
     }
 
     /// Removes the first item from the queue and returns it, or returns `None` if there is none. It
-    /// also returns `None` if other consumers are [faster 14
-    /// times](crate::recipes#races-and-turns).
+    /// also returns `None` if other consumers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`take`](Self::take).
@@ -202,7 +204,8 @@ impl Queue {
         self.items.take("take_many", max, self.items.target.deadline())
     }
 
-    /// Like [`take_many`](Self::take_many), but does not wait: returns no items if there are none.
+    /// Like [`take_many`](Self::take_many), but does not wait: returns no items if there are none,
+    /// or if other consumers [keep winning](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`take`](Self::take).

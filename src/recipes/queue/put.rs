@@ -155,13 +155,16 @@ impl ItemStore {
             consistency = Consistency::MayLag;
             let mut count = usize::try_from(stat.num_children).unwrap_or(0);
             if count > max_count {
-                // A new version shows that there was room, and that another producer has got it.
-                if version_when_full.replace(stat.version).is_some_and(|it| it != stat.version) {
+                // A new version shows that there was room for one item, and that another producer
+                // has got it.
+                let old_version = version_when_full.replace(stat.version);
+                if creates.len() == 1 && old_version.is_some_and(|it| it != stat.version) {
                     competitor.note_conflict(call)?;
                     version_when_full = None;
                     continue;
                 }
                 call.set_awaited(None);
+                competitor.expect_rivals();
                 // Some of the children may not be items.
                 count = match when_no_room {
                     WhenNoRoom::Return => reader.count_at(&stat)?,
@@ -176,6 +179,7 @@ impl ItemStore {
                 return self.put_unchecked(creates, call).map(Some);
             }
 
+            // The caller with the turn needs room too, so nobody waits for it while there is none.
             if competitor.yield_to_line(call)? == Yielded::Yes {
                 continue;
             }

@@ -7,6 +7,7 @@ use crate::client::op::{self, Version};
 use crate::error::{Error, Result};
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
+use crate::recipes::common::turns::Race;
 use crate::recipes::queue::directory::directory_write_if_exhausted;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::reader::{Consistency, ItemFilter, QueueReader};
@@ -76,7 +77,7 @@ impl ItemStore {
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
                 RemovalOutcome::Removed => break,
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
-                    call.set_awaited(Some("a moment without other consumers"));
+                    call.set_awaited(Some(Race::Take.awaited()));
                     removals.remove(index);
                 }
                 RemovalOutcome::NotApplied => {}

@@ -14,7 +14,6 @@ use std::time::Instant;
 
 use crate::error::Result;
 use crate::proto::stat::Stat;
-use crate::recipes::common::turns::Yielded;
 use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
 use crate::recipes::queue::kind::QueueEntry;
@@ -47,14 +46,21 @@ impl QueueReader<'_> {
     /// Reads the first `max` items that are ready, for a consumer that then tries to take them.
     pub(super) fn read_ready(&mut self, max: usize) -> Result<SearchOutcome> {
         loop {
-            let mut batch = match self.find_ready(max)? {
-                SearchOutcome::Found(batch) => batch,
-                nothing => return Ok(nothing),
-            };
+            self.competitor.yield_to_line(self.call)?;
+            let found = self.find_ready(max)?;
+            if matches!(found, SearchOutcome::NeedsListing) {
+                return Ok(found);
+            }
+            if let Some(failed_items) = &mut self.failed_items {
+                failed_items.forget_old(self.cache.entries.len(), Instant::now());
+            }
+            let SearchOutcome::Found(mut batch) = found else { return Ok(found) };
             self.remove_skipped(&mut batch);
-            if !batch.nodes.is_empty() && self.competitor.yield_to_line(self.call)? == Yielded::No {
+            if !batch.nodes.is_empty() {
                 return Ok(SearchOutcome::Found(batch));
             }
+            // Many items may have the same content, so a backoff may end during this loop.
+            self.update_skipped();
         }
     }
 
@@ -164,6 +170,7 @@ impl QueueReader<'_> {
             // If one round cannot read all stale names, a short round is no sign of a conflict.
             if is_contended && stale_count < MAX_BATCH_LEN {
                 self.note_conflict(started.elapsed())?;
+                self.competitor.yield_to_line(self.call)?;
             }
             stale_count = stale_count.min(MAX_BATCH_LEN);
             // The estimate may be too high, and then the next round would read large items in vain.

@@ -24,7 +24,7 @@ use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
-use crate::recipes::common::turns::Yielded;
+use crate::recipes::common::turns::Race;
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::value::atomic::{AtomicValue, CasOutcome, Change};
 use crate::session::state::SessionState;
@@ -39,6 +39,8 @@ pub(crate) struct Additions {
 #[derive(Default)]
 struct AdditionQueue {
     has_writer: bool,
+    /// Whether other processes have delayed a writer since the last successful write.
+    is_contended: bool,
     waiting: Vec<Arc<Addition>>,
 }
 
@@ -77,7 +79,7 @@ enum NextAction {
     /// Return: the addition was applied.
     Return(DataChange),
     /// Repeat the addition outside the batch. Its function has failed, but perhaps only on stale
-    /// data, or on the result of other additions.
+    /// data, or on the result of other additions. Or the servers have refused the writer.
     AddAlone,
     /// Find out whether a write without a reply was applied. `expected` is the stat that the write
     /// was conditional on.
@@ -170,6 +172,7 @@ impl Additions {
             stage = mem::replace(&mut *own.stage.lock(), AdditionStage::Abandoned);
         }
         queue.remove(own);
+        let has_rivals = queue.is_contended || own.conflicts() > 0;
         drop(queue);
 
         let is_timed_out = matches!(error.recipe(), Some(RecipeError::TimedOut { .. }));
@@ -180,7 +183,7 @@ impl Additions {
             }
             AdditionStage::Sent(_) => Err(Error::ConnectionLoss { sent: true, at: call.at() }),
             // Without a conflict, the servers have caused the delay, not other processes.
-            AdditionStage::Waiting if is_timed_out && own.conflicts() == 0 => {
+            AdditionStage::Waiting if is_timed_out && !has_rivals => {
                 Err(Error::Timeout { sent: false, at: call.at() })
             }
             // `Abandoned` cannot occur here: only this function sets it, after copying the stage.
@@ -193,10 +196,11 @@ impl Additions {
         let mut guard = WriterGuard { queue: &self.queue, next: NextWriter::Oldest };
         let mut competitor = value.competitor();
         let client = &value.target().client;
+        if self.queue.lock().is_contended || own.conflicts() > 0 {
+            call.set_awaited(Some(Race::Write.awaited()));
+        }
         loop {
-            if competitor.yield_to_line(call)? == Yielded::Yes {
-                self.queue.lock().count_conflict(own);
-            }
+            competitor.yield_and_report(call, || self.queue.lock().count_conflict(own))?;
             let started = Instant::now();
             let (before, stat) = value.read(call)?;
             let Ok(after) = (own.add_to)(&before) else { return Ok(NextAction::AddAlone) };
@@ -234,6 +238,9 @@ impl Additions {
                 Err(error) => {
                     self.queue.lock().put_back(batch);
                     if !client.scope().is_retryable(&error) {
+                        if matches!(error, Error::Refused { .. }) {
+                            self.queue.lock().release_all();
+                        }
                         return Err(error);
                     }
                 }
@@ -298,16 +305,26 @@ impl AdditionQueue {
     }
 
     /// Counts a conflict for the writer's addition, and for every waiting addition.
-    fn count_conflict(&self, writer: &Addition) {
+    fn count_conflict(&mut self, writer: &Addition) {
+        self.is_contended = true;
         writer.count_conflict();
         for addition in &self.waiting {
             addition.count_conflict();
         }
     }
 
+    /// Lets each waiting caller add alone. After a refusal, they would otherwise learn its cause
+    /// one after the other, and some would time out first.
+    fn release_all(&mut self) {
+        for addition in mem::take(&mut self.waiting) {
+            addition.notify(NextAction::AddAlone);
+        }
+    }
+
     fn appoint_writer(&mut self, next: NextWriter) {
         let writer = match next {
             NextWriter::LatestDeadline => {
+                self.is_contended = false;
                 self.waiting.iter().max_by_key(|addition| end_of(addition.deadline))
             }
             NextWriter::Oldest => self.waiting.first(),

@@ -59,8 +59,8 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// # Cost
 /// An update costs two round trips, and two more each time another process was faster. After its
 /// second conflict, an update backs off: at first for a few round trips, later for less than 1 s.
-/// Threads of one client that conflict take turns. If a turn lasts 50 ms, the other threads stop
-/// waiting for it.
+/// Threads of one client that conflict write one after the other. If one write lasts 50 ms, the
+/// other threads stop waiting for it.
 #[doc(alias("DistributedAtomicValue", "SharedValue"))]
 #[derive(Clone)]
 pub struct AtomicValue {
@@ -190,7 +190,7 @@ impl AtomicValue {
     }
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
-    /// faster.
+    /// faster, or has [the turn](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`update`](Self::update).
@@ -262,7 +262,7 @@ impl AtomicValue {
         deadline: Deadline,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.target.run(deadline, (op, "a moment without other writers"), work)
+        self.target.run(deadline, (op, Race::Write.awaited()), work)
     }
 
     /// Repeats [`attempt`](Self::attempt) until it succeeds, within a running call.
@@ -280,6 +280,7 @@ impl AtomicValue {
         loop {
             let must_queue = ticket.is_none() && !self.has_promotion();
             if must_queue && (conflicts > 0 || !update_queue.is_empty()) {
+                call.set_awaited(Some(Race::Write.awaited()));
                 ticket = Some(update_queue.wait_for_turn(call));
             }
             if lock_guard.is_none() {
@@ -320,8 +321,12 @@ impl AtomicValue {
         op: &'static str,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        self.target
-            .run(self.target.deadline(), op, |call| self.attempt(call, &mut false, &mut change))
+        let update = |call: &Call<'_>| {
+            let mut competitor = self.competitor();
+            competitor.yield_to_line(call)?;
+            self.attempt(call, &mut false, &mut change)
+        };
+        Ok(self.target.try_run(op, update)?.flatten())
     }
 
     /// Reads, changes and writes once. Returns `None` if the caller has to start over.

@@ -206,7 +206,8 @@ impl<N: Number> Counter<N> {
         self.add_until(summand, Deadline::after(timeout))
     }
 
-    /// Like [`add`](Self::add), but tries only once: returns `None` if another process was faster.
+    /// Like [`add`](Self::add), but tries only once: returns `None` if another process was faster,
+    /// or has [the turn](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`add`](Self::add).
@@ -237,7 +238,7 @@ impl<N: Number> Counter<N> {
     }
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
-    /// faster.
+    /// faster, or has [the turn](crate::recipes#races-and-turns).
     ///
     /// # Errors
     /// See [`add`](Self::add).

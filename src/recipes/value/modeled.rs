@@ -17,7 +17,7 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::children;
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::{Race, Turns};
+use crate::recipes::common::turns::{Race, Turns, is_line};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
@@ -204,7 +204,7 @@ impl<T> Modeled<T> {
     }
 
     /// Reads the value, passes it to `change` and writes the result, provided that nobody else has
-    /// written in the meantime. Otherwise it starts over, with the backoff of an
+    /// written in the meantime. Otherwise it starts over, with the backoff and the turns of an
     /// [`AtomicValue`](super::AtomicValue), up to the client's call timeout. If `change` returns
     /// `None`, the value is left as it is. Returns the node's [`Stat`].
     ///
@@ -215,7 +215,7 @@ impl<T> Modeled<T> {
     ///   nothing was written.
     /// * [`Error::ConnectionLoss`], [`Error::Timeout`]: see [`Error::applied`].
     pub fn update(&self, mut change: impl FnMut(T) -> Option<T>) -> Result<Stat> {
-        let label = ("update", "a moment without other writers");
+        let label = ("update", Race::Write.awaited());
         self.target
             .run(self.target.deadline(), label, |call| self.update_in_call(&mut change, call))
     }
@@ -231,11 +231,15 @@ impl<T> Modeled<T> {
     }
 
     /// Returns the names of the children, sorted. The list is empty if the node does not exist.
+    /// Like [`values`](Self::values), it leaves out the [lines](crate::recipes#races-and-turns) of
+    /// turns.
     ///
     /// # Errors
     /// Only the errors that every call can return; see [`Error`].
     pub fn children(&self) -> Result<Vec<String>> {
-        children::names(&self.target, "children").map(Vec::from)
+        let mut names = Vec::from(children::names(&self.target, "children")?);
+        names.retain(|name| !is_line(name));
+        Ok(names)
     }
 
     /// Returns the values of the children, by name. This is not a snapshot: they are read one after
@@ -244,7 +248,7 @@ impl<T> Modeled<T> {
     /// # Errors
     /// [`RecipeError::Unreadable`] if one of them does not hold a value; the error has its path.
     pub fn values(&self) -> Result<BTreeMap<String, (T, Stat)>> {
-        let children = children::read(&self.target, "values", |_| true)?;
+        let children = children::read(&self.target, "values", |name| !is_line(name))?;
         let value = |child: children::Child| {
             if let Some(refused) = child.read_error {
                 return Err(refused);

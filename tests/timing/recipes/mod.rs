@@ -9,6 +9,7 @@ mod leases;
 mod locks;
 mod members;
 mod outages;
+mod progress;
 mod queues;
 mod refusals;
 mod restores;

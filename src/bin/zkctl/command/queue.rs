@@ -55,8 +55,8 @@ struct Put {
 /// Take the first item out of a queue, or run a command with it as stdin
 ///
 /// Without a command, the item is written to stdout, byte by byte as it is. With one, it stays in
-/// the queue until the command has ended. If the command fails, the item goes to the end of the
-/// queue; if zkctl or its machine dies, to the place that it had.
+/// the queue until the command has ended. If the command fails, the item goes behind the other
+/// items of its priority; if zkctl or its machine dies, to the place that it had.
 #[derive(Args, Debug)]
 struct Take {
     #[command(flatten)]

@@ -235,7 +235,7 @@ impl Fixture {
         for _ in 0..5 {
             for token in 0..200 {
                 let mut frame = Vec::new();
-                frame::request(&mut frame, op, |out| {
+                frame::append_request(&mut frame, op, |out| {
                     Writer::new(out).string(&path_of(token));
                     out.push(0);
                 });

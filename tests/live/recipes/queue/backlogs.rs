@@ -73,10 +73,10 @@ fn await_no_watch(client: &Client) {
 
 #[test]
 fn take_costs_the_same_with_ten_times_the_items() {
-    // A sync, the item, the queue's node and the delete. With holds also their list, the item
-    // before, and the hold.
+    // A sync, the item, the queue's node and the delete. With holds also their list, and the
+    // hold.
     // The reply to a hold has up to 15 more stats. A list of 200 items has 4,800 bytes.
-    for (is_locking, requests, bytes) in [(false, 4, 500), (true, 7, 2_500)] {
+    for (is_locking, requests, bytes) in [(false, 4, 500), (true, 6, 2_500)] {
         for count in [200, 2_000] {
             let env = TestEnv::new();
             let (proxy, client) = counted(&env);
@@ -117,7 +117,7 @@ fn sixteen_consumers_do_not_all_ask_for_each_item() {
         let writes = counts.to_server.ops[&op::MULTI];
         figure("queue: transactions of 16 consumers for 640 items", writes);
         assert!(writes < 8 * 16 * EACH, "{counts:?}");
-        assert_eq!(counts.to_client.notifications, 0);
+        assert!(!counts.to_server.ops.contains_key(&op::ADD_WATCH), "{counts:?}");
     }
 }
 

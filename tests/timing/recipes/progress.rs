@@ -1,0 +1,276 @@
+//! Callers make progress beside busy rivals and failing items. The simulation's scenario `load`
+//! checks the same at random.
+
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use zookeeper_blocking::recipes::queue::{ConsumerError, Item};
+use zookeeper_blocking::recipes::value::Codec;
+use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, Queue};
+use zookeeper_blocking::testing::Direction;
+use zookeeper_blocking::{Acl, Client, Code, CreateMode, Permissions, Version};
+use zookeeper_sim::Sim;
+
+use super::env::{HOUR, LIMIT, TestEnv, await_children, children, ms, patience};
+use crate::in_virtual_time;
+use crate::support::proxy::Way;
+
+/// Calls `near` in a loop, while a process that is 100 ms further away in each direction runs
+/// `far`.
+fn beside_near_rival(sim: Sim, env: &TestEnv, near: impl Fn() + Sync, far: fn(&Client)) {
+    let connect_string = env.zk.connect_string();
+    let is_over = AtomicBool::new(false);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_over.load(SeqCst) {
+                near();
+                thread::sleep(ms(20));
+            }
+        });
+        let process = sim.process("far", move || {
+            let own = sim.current_process().expect("a process");
+            own.delay(Direction::ToServer, ms(100), Duration::MAX);
+            own.delay(Direction::ToClient, ms(100), Duration::MAX);
+            far(&Client::connect(&connect_string).expect("serves"));
+        });
+        sim.eventually("the far caller ends", patience(), || process.has_ended());
+        is_over.store(true, SeqCst);
+    });
+}
+
+#[test]
+fn far_adder_gets_a_turn_and_leaves_no_node() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let near = Counter::<i64>::new(&env.client(), "/a/count").expect("legal");
+        beside_near_rival(
+            sim,
+            &env,
+            || _ = near.add(1).expect("added"),
+            |client| {
+                let far = Counter::<i64>::new(client, "/a/count").expect("legal");
+                far.add(1_000_000).expect("it gets a turn");
+                thread::sleep(LIMIT);
+            },
+        );
+        assert!(near.get().expect("read") > 1_000_000);
+        await_children(&env, "/a", 1);
+    });
+}
+
+#[test]
+fn far_try_get_ends_without_an_error_beside_a_near_consumer() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let near = LockingQueue::new(&env.client(), "/queue").expect("legal");
+        near.put_many(["job"; 80]).expect("put");
+        let replace_item = || {
+            near.get().expect("an item").consume().expect("held");
+            near.put("job").expect("put");
+        };
+        beside_near_rival(sim, &env, replace_item, |client| {
+            let start = Instant::now();
+            LockingQueue::new(client, "/queue").expect("legal").try_get().expect("no error");
+            assert!(start.elapsed() < ms(15_000), "{:?}", start.elapsed());
+        });
+    });
+}
+
+#[test]
+fn far_adder_gets_a_turn_although_the_acl_allows_no_children() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        fn counter(client: &Client) -> Counter<i64> {
+            let acl = Acl::world(Permissions::READ | Permissions::WRITE);
+            Counter::new(client, "/count").expect("legal").acl([acl])
+        }
+        let near = counter(&env.client());
+        let add = || _ = near.add(1).expect("added");
+        beside_near_rival(sim, &env, add, |client| _ = counter(client).add(1).expect("a turn"));
+    });
+}
+
+#[test]
+fn far_producer_gets_the_room_that_a_slow_consumer_makes() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        fn queue(client: &Client) -> Queue {
+            Queue::new(client, "/queue").expect("legal").max_items(1)
+        }
+        let near = queue(&env.client());
+        let consumer = near.consumer(|_| {
+            thread::sleep(LIMIT);
+            Ok::<_, String>(())
+        });
+        let _consumer = consumer.start().expect("a thread");
+        let put = || _ = near.put("near").expect("put");
+        beside_near_rival(sim, &env, put, |client| {
+            queue(client).put_timeout("far", 15 * LIMIT).expect("it gets a turn");
+        });
+    });
+}
+
+#[test]
+fn slow_failing_items_hold_up_neither_a_good_item_nor_a_retry() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let queue = LockingQueue::new(&env.client(), "/queue").expect("legal");
+        let bad_items = (0..15).map(|number| Item::new(format!("bad {number}")).priority(1));
+        queue.put_many(bad_items).expect("put");
+        queue.put(Item::new("good at its third attempt").priority(9)).expect("put");
+        let (sender, handled) = channel();
+        let mut attempts = 0;
+        let consumer = queue.consumer(move |item| {
+            if item.data().starts_with(b"bad") {
+                thread::sleep(ms(30_000));
+                return Err("always");
+            }
+            attempts += 1;
+            if attempts < 3 { Err("twice") } else { sender.send(()).map_err(|_| "ended") }
+        });
+        let _consumer = consumer.on_error(|_| {}).start().expect("a thread");
+        handled.recv_timeout(HOUR).expect("it is retried");
+    });
+}
+
+#[test]
+fn short_backoff_of_identical_items_ends_in_time() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let queue = LockingQueue::new(&env.client(), "/queue").expect("legal");
+        queue.put_many(["tick"; 1_000]).expect("put");
+        let (sender, calls) = channel();
+        let mut count = 0;
+        let consumer = queue.consumer(move |_| {
+            count += 1;
+            let _ = sender.send(());
+            if count <= 2 { Err("twice") } else { Ok(()) }
+        });
+        let _consumer = consumer.on_error(|_| {}).start().expect("a thread");
+        for _ in 0..5 {
+            calls.recv_timeout(LIMIT).expect("the handler is called");
+        }
+    });
+}
+
+#[test]
+fn paused_caller_in_the_line_delays_a_handle_once() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        client.ensure_path("/count__writers__").expect("created");
+        client.create("/count__writers__/turn", "", CreateMode::EphemeralSequential).expect("new");
+        let counter = Counter::<i64>::new(&client, "/count").expect("legal");
+        let is_delayed = |_: &u32| {
+            let start = Instant::now();
+            counter.add(1).expect("added");
+            start.elapsed() >= ms(2_000)
+        };
+        assert_eq!((0..100).filter(is_delayed).count(), 1);
+    });
+}
+
+#[test]
+fn try_take_drains_a_queue_although_a_dead_caller_is_in_the_line() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        client.ensure_path("/queue__takers__").expect("created");
+        client.create("/queue__takers__/turn", "", CreateMode::EphemeralSequential).expect("new");
+        let queue = Queue::new(&client, "/queue").expect("legal");
+        queue.put_many(["job"; 40]).expect("put");
+        assert_eq!(std::iter::from_fn(|| queue.try_take().expect("no error")).count(), 40);
+    });
+}
+
+#[test]
+fn line_is_no_value_and_is_deleted_after_its_caller_has_died() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        let near = Counter::<i64>::new(&client, "/a/count").expect("legal");
+        near.add(1).expect("added");
+        let connect_string = env.zk.connect_string();
+        let far = sim.process("far", move || {
+            let own = sim.current_process().expect("a process");
+            own.delay(Direction::ToServer, ms(100), Duration::MAX);
+            let client = Client::connect(&connect_string).expect("serves");
+            let counter = Counter::<i64>::new(&client, "/a/count").expect("legal");
+            loop {
+                counter.add(1).expect("it gets a turn");
+            }
+        });
+        // This writer never waits for a turn.
+        while children(&env, "/a/count__writers__").is_empty() {
+            client.set_data("/a/count", "1", Version::Any).expect("there");
+            thread::sleep(ms(10));
+        }
+        far.kill();
+        let parent = Modeled::<String>::new(&client, "/a", Codec::text()).expect("legal");
+        assert_eq!(parent.children().expect("listed"), ["count"]);
+        assert_eq!(parent.values().expect("read").len(), 1);
+        await_children(&env, "/a/count__writers__", 0);
+        for _ in 0..16 {
+            near.add(1).expect("added");
+        }
+        await_children(&env, "/a", 1);
+    });
+}
+
+#[test]
+fn each_adder_learns_that_it_may_not_write() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        proxy.delay(Way::ToClient, ms(100));
+        let client = env.through(&proxy).call_timeout(ms(1_500)).connect().expect("serves");
+        let counter = Counter::<i64>::new(&client, "/count").expect("legal");
+        counter.add(1).expect("added");
+        client.set_acl("/count", [Acl::world(Permissions::READ)], Version::Any).expect("open");
+        let start = Instant::now();
+        thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    while start.elapsed() < LIMIT {
+                        let error = counter.add(1).expect_err("refused");
+                        assert_eq!(error.code(), Some(Code::NoAuth), "{error}");
+                    }
+                });
+            }
+        });
+    });
+}
+
+#[test]
+fn consumer_goes_past_failing_and_unreadable_items_and_keeps_them() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let queue = LockingQueue::new(&env.client(), "/queue").expect("legal");
+        queue.put_many(vec![Item::new("bad").priority(1); 5]).expect("put");
+        let hidden = queue.clone().acl([Acl::world(Permissions::WRITE)]);
+        let unreadable = hidden.put(Item::new("hidden").priority(0)).expect("put");
+        let (handled, good_items) = channel();
+        let (reported, queue_errors) = channel();
+        let consumer = queue.consumer(move |item| match item.data() {
+            b"good" => handled.send(()).map_err(|_| "the test has ended"),
+            _ => Err("on purpose"),
+        });
+        let consumer = consumer.on_error(move |error| {
+            if matches!(error, ConsumerError::Queue { .. }) {
+                let _ = reported.send(error.to_string());
+            }
+        });
+        let consumer = consumer.start().expect("a thread");
+
+        // By then, each backoff is much longer than the limit below.
+        thread::sleep(patience());
+        queue.put(Item::new("good").priority(9)).expect("put");
+        good_items.recv_timeout(ms(5_000)).expect("it is not held up");
+        let error = queue_errors.try_recv().expect("reported");
+        assert!(error.contains(&unreadable), "{error}");
+        consumer.close().expect("ends");
+        assert_eq!(children(&env, "/queue/entries").len(), 6);
+    });
+}
