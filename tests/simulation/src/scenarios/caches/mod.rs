@@ -126,8 +126,8 @@ impl Reader {
         let Some(moment) = past.after(client, || writers::put(client, path, 4)) else {
             return Some(());
         };
-        // The page of `Configuration`: it tries again after a pause.
-        if past.was_larger(path, SMALL_REPLY) {
+        // The pages of `Configuration` and `Cache`: they try again after a backoff.
+        if past.had_node_larger_than(SMALL_REPLY) {
             return Some(());
         }
         // A few round trips of at most 40 ms, unless the connection is lost.

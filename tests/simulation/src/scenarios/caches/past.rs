@@ -173,8 +173,8 @@ impl Past {
         self.look(|moments| moments.iter().any(|moment| moment.hides(path)))
     }
 
-    pub fn was_larger(self, path: &str, len: usize) -> bool {
-        self.find(0, |it| it.nodes.get(path).is_some_and(|node| node.data.len() > len)).is_some()
+    pub fn had_node_larger_than(self, len: usize) -> bool {
+        self.find(0, |it| it.nodes.values().any(|node| node.data.len() > len)).is_some()
     }
 
     /// Returns the moment that the client's server had reached when `request` succeeded.
