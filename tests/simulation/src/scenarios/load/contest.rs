@@ -160,8 +160,12 @@ impl Contest {
         if self.is_forbidden && error.code() == Some(Code::NoAuth) {
             return true;
         }
-        // A plain call has no error for rivals if its first attempt has not ended yet.
-        let is_excused = self.work == Work::ClientUpdate && rival.call_timeout < DEFAULT_TIMEOUT;
+        // A plain call has no error for rivals if its first attempt has not ended yet. A
+        // semaphore's `try_acquire` waits for nobody, but its own round trips can exceed a short
+        // timeout.
+        let waits_for_servers = self.work == Work::ClientUpdate
+            || self.work == Work::Semaphore && rival.form == Form::Try;
+        let is_excused = waits_for_servers && rival.call_timeout < DEFAULT_TIMEOUT;
         let blames_rivals = error.recipe().is_some() || error.code() == Some(Code::BadVersion);
         let mut ledger = self.ledger.lock();
         if self.cluster.may_have_caused(error) {
