@@ -13,7 +13,7 @@
 
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -53,6 +53,8 @@ struct Addition {
     /// How many writes during this call were not applied: another process wrote first, or the write
     /// was lost with its connection.
     conflict_count: AtomicU32,
+    /// Whether the addition has waited for a writer that other processes had delayed.
+    has_met_rivals: AtomicBool,
 }
 
 /// Computes the node's new data from its old data. It runs on the writer's thread, so it must not
@@ -142,6 +144,7 @@ impl Additions {
             queue.has_writer = true;
             return Ok(NextAction::Write);
         }
+        own.has_met_rivals.fetch_or(queue.is_contended, Ordering::SeqCst);
         *own.stage.lock() = AdditionStage::Waiting;
         queue.waiting.push(own.clone());
         drop(queue);
@@ -172,7 +175,7 @@ impl Additions {
             stage = mem::replace(&mut *own.stage.lock(), AdditionStage::Abandoned);
         }
         queue.remove(own);
-        let has_rivals = queue.is_contended || own.conflicts() > 0;
+        let has_rivals = queue.has_rivals(own);
         drop(queue);
 
         let is_timed_out = matches!(error.recipe(), Some(RecipeError::TimedOut { .. }));
@@ -196,7 +199,7 @@ impl Additions {
         let mut guard = WriterGuard { queue: &self.queue, next: NextWriter::Oldest };
         let mut competitor = value.competitor();
         let client = &value.target().client;
-        if self.queue.lock().is_contended || own.conflicts() > 0 {
+        if self.queue.lock().has_rivals(own) {
             call.set_awaited(Some(Race::Write.awaited()));
         }
         loop {
@@ -272,6 +275,11 @@ impl Drop for WriterGuard<'_> {
 }
 
 impl AdditionQueue {
+    /// Whether other processes have delayed `addition`.
+    fn has_rivals(&self, addition: &Addition) -> bool {
+        self.is_contended || addition.has_met_rivals.load(Ordering::SeqCst)
+    }
+
     /// Moves the waiting additions into `batch`, except those with a later deadline than the
     /// writer's.
     fn fill_batch(&mut self, batch: &mut AdditionBatch, writer_deadline: Deadline) {
@@ -361,7 +369,8 @@ impl AdditionBatch {
 impl Addition {
     fn new(add_to: Box<AddFn>, deadline: Deadline) -> Self {
         let stage = Waitable::new(AdditionStage::Waiting);
-        Self { add_to, deadline, stage, conflict_count: AtomicU32::new(0) }
+        let has_met_rivals = AtomicBool::new(false);
+        Self { add_to, deadline, stage, conflict_count: AtomicU32::new(0), has_met_rivals }
     }
 
     fn notify(&self, action: NextAction) {
@@ -384,6 +393,7 @@ impl Addition {
 
     fn count_conflict(&self) {
         self.conflict_count.fetch_add(1, Ordering::SeqCst);
+        self.has_met_rivals.store(true, Ordering::SeqCst);
     }
 }
 

@@ -145,7 +145,10 @@ impl Contest {
             }
             let is_turn = match &result {
                 Ok(has_succeeded) => *has_succeeded,
-                Err(Error::Timeout { sent: false, .. }) if has_reconnected => false,
+                Err(Error::Timeout { sent, .. }) if has_reconnected => {
+                    self.ledger.lock().lost_replies += u64::from(*sent);
+                    false
+                }
                 Err(error) => self.record_error(rival, error),
             };
             self.record(index, is_turn);
@@ -161,10 +164,9 @@ impl Contest {
             return true;
         }
         // A plain call has no error for rivals if its first attempt has not ended yet. A
-        // semaphore's `try_acquire` waits for nobody, but its own round trips can exceed a short
-        // timeout.
+        // `try_acquire` waits for nobody, but its own round trips can exceed a short timeout.
         let waits_for_servers = self.work == Work::ClientUpdate
-            || self.work == Work::Semaphore && rival.form == Form::Try;
+            || matches!(self.work, Work::Lock | Work::Semaphore) && rival.form == Form::Try;
         let is_excused = waits_for_servers && rival.call_timeout < DEFAULT_TIMEOUT;
         let blames_rivals = error.recipe().is_some() || error.code() == Some(Code::BadVersion);
         let mut ledger = self.ledger.lock();
