@@ -36,6 +36,7 @@ mod deleted_holders;
 mod discovery;
 mod each_step;
 mod election;
+#[cfg(unix)]
 mod forks;
 mod freshness;
 mod growth;
