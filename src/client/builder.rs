@@ -79,6 +79,7 @@ pub struct ClientBuilder {
     max_reply: usize,
     max_request: usize,
     merge_reads: bool,
+    reread_budget: u64,
     sync_heartbeats: bool,
     auths: Vec<(String, Secret)>,
     #[cfg(feature = "tls")]
@@ -154,6 +155,7 @@ impl ClientBuilder {
             max_reply: 64 * 1024 * 1024,
             max_request: DEFAULT_MAX_REQUEST,
             merge_reads: true,
+            reread_budget: 10_000,
             sync_heartbeats: true,
             auths: Vec::new(),
             #[cfg(feature = "tls")]
@@ -327,6 +329,24 @@ impl ClientBuilder {
     /// connection, and then gets single reads.
     pub fn merge_reads(mut self, merge: bool) -> Self {
         self.merge_reads = merge;
+        self
+    }
+
+    /// Sets how many bytes per second the client's caches may receive, together and on average, to
+    /// look for changes that no event has reported. Defaults to 10,000. With 0 they never look, and
+    /// with `u64::MAX` every cache looks every 20 s.
+    ///
+    /// Servers since 3.8.4 and 3.9.2 send no event for a change that this client may not read at
+    /// that moment. So each [`Cache`](crate::recipes::Cache), and each recipe that keeps a tree in
+    /// memory, compares all its nodes with the server now and then. A comparison receives about 100
+    /// bytes for each node, plus the node's name, plus its data if that is at most 1 KiB.
+    ///
+    /// A cache that needs less than an equal share of the budget is compared every 20 s, and the
+    /// larger caches divide the rest. So one cache of 2,000 nodes of 1 kB is compared every 220 s,
+    /// all at once. If no ACL ever hides a cached node from this client, 0 loses nothing. The
+    /// comparison after a reconnect does not depend on this setting.
+    pub fn reread_budget(mut self, bytes_per_second: u64) -> Self {
+        self.reread_budget = bytes_per_second;
         self
     }
 
@@ -583,6 +603,7 @@ impl ClientBuilder {
             when_full: self.when_full,
             max_request: self.max_request,
             max_reply: self.max_reply,
+            reread_budget: self.reread_budget,
             pinned_epoch: None,
             pipeline: None,
             retry: self.retry,

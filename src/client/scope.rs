@@ -29,6 +29,8 @@ pub(crate) struct Scope {
     pub(crate) when_full: WhenFull,
     pub(crate) max_request: usize,
     pub(crate) max_reply: usize,
+    /// See [`ClientBuilder::reread_budget`](crate::ClientBuilder::reread_budget).
+    pub(crate) reread_budget: u64,
     /// The epoch of the session that the handle is bound to, if any.
     pub(crate) pinned_epoch: Option<u64>,
     /// Set if this handle is a pipeline: all its requests must use one connection.

@@ -31,9 +31,9 @@ pub(crate) enum WatchCoverage {
     ChangesUntilReconnect,
     /// The reader is notified of changes and of reconnects, and treats both as events.
     ChangesAndReconnects,
-    /// The reader is notified of changes in a tree of `nodes` nodes. `reports_reconnects` is true
-    /// if it uses a persistent watch.
-    Tree { nodes: usize, reports_reconnects: bool },
+    /// The reader is notified of changes in a tree, which it can afford to read at this `interval`.
+    /// `reports_reconnects` is true if it uses a persistent watch.
+    Tree { interval: Duration, reports_reconnects: bool },
     /// The reader only needs to know when the node is deleted. Servers report that even after a
     /// reconnect.
     Deletion,
@@ -49,11 +49,7 @@ impl WatchCoverage {
             Self::ChangesUntilReconnect | Self::ChangesAndReconnects | Self::Deletion => {
                 REREAD_INTERVAL
             }
-            Self::Tree { nodes, .. } => {
-                let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
-                REREAD_INTERVAL.max(REREAD_INTERVAL_PER_NODE.saturating_mul(nodes))
-            }
-            Self::DeletionEvery(interval) => interval,
+            Self::Tree { interval, .. } | Self::DeletionEvery(interval) => interval,
             Self::NoEvents => UNREADABLE_POLL_INTERVAL,
         }
     }
@@ -120,6 +116,12 @@ impl Reread {
         self.deadline
     }
 
+    /// Whether the last read has set a watch for the node's deletion, on the connection with this
+    /// number.
+    pub(crate) fn reports_deletion_on(&self, connection: u64) -> bool {
+        self.coverage == WatchCoverage::Deletion && self.connection.number == connection
+    }
+
     /// Whether a read on `connection` needs a `sync` first. That is so in a new session, whose
     /// server may be behind the server of the last read.
     pub(crate) fn needs_sync(&self, connection: SessionConnection) -> bool {
@@ -150,10 +152,6 @@ pub(crate) fn tolerate_refused_sync<T>(reply: Result<T>) -> Result<()> {
 /// The longest time between two reads of a watched node.
 pub(crate) const REREAD_INTERVAL: Duration = Duration::from_secs(20);
 
-/// For a large tree, the reread interval is this time multiplied by the number of nodes. This
-/// limits a cache to 100 reads per second on average.
-const REREAD_INTERVAL_PER_NODE: Duration = Duration::from_millis(10);
-
 /// How often a waiter checks a node that this client may not read.
 pub(crate) const UNREADABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -176,14 +174,16 @@ mod tests {
 
     #[test]
     fn read_is_due_after_an_event_an_unreported_reconnect_or_the_interval() {
-        let tree = |nodes, reports_reconnects| WatchCoverage::Tree { nodes, reports_reconnects };
+        let tree = |seconds, reports_reconnects| WatchCoverage::Tree {
+            interval: Duration::from_secs(seconds),
+            reports_reconnects,
+        };
         let start = Instant::now();
         for (coverage, seconds, after_reconnect) in [
             (WatchCoverage::ChangesUntilReconnect, 20, Some(RereadReason::Reconnect)),
             (WatchCoverage::ChangesAndReconnects, 20, None),
-            (tree(1, false), 20, Some(RereadReason::Reconnect)),
-            (tree(2_000, true), 20, None),
-            (tree(10_000, true), 100, None),
+            (tree(20, false), 20, Some(RereadReason::Reconnect)),
+            (tree(100, true), 100, None),
             (WatchCoverage::Deletion, 20, None),
             (WatchCoverage::DeletionEvery(Duration::from_secs(45)), 45, None),
             (WatchCoverage::NoEvents, 2, None),

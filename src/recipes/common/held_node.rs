@@ -6,7 +6,7 @@
 //! | when | how |
 //! |---|---|
 //! | after a reconnect | the IO thread sends an `exists` in the background |
-//! | once somebody has waited for the loss | a watch, whose events each later poll takes |
+//! | once somebody has waited for the loss, or the guard's contender was next in line | a watch, whose events each later poll takes |
 //! | when a request finds the node gone | that request reports the [`DeletedFlag`] |
 //!
 //! The watch is on the node's children. An ephemeral node has none, so only its deletion fires the
@@ -212,6 +212,14 @@ impl HeldNode {
         let watch = self.watch.get_or_init(new);
         self.renew_if_due(watch);
         watch.events.events()
+    }
+
+    /// Whether a server has confirmed the watch on the connection with this number.
+    pub(crate) fn is_watched_on(&self, connection: u64) -> bool {
+        match *self.probe.watch_renewal.lock() {
+            WatchRenewal::Scheduled(reread) => reread.reports_deletion_on(connection),
+            WatchRenewal::Due | WatchRenewal::InFlight => false,
+        }
     }
 
     fn loss_from_stop_signal(&self) -> Option<Loss> {

@@ -40,6 +40,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 /// guard reports [`Loss::NodeDeleted`]:
 /// * as soon as the server's event arrives, if [`wait_lost`](Self::wait_lost) is running or was
 ///   called before. If you only poll `is_held`, call `wait_lost(Duration::ZERO)` once;
+/// * likewise, if the holder has set that watch while it waited for the lock. Then it also does not
+///   take over with a deleted node, unless an ACL has hidden the node and its event;
 /// * a moment after each reconnect;
 /// * when its [`transaction`](Self::transaction), its [`sequencer`](Self::sequencer) or another of
 ///   its calls finds the node gone.

@@ -44,7 +44,8 @@
 //!
 //! # What they promise
 //! * The servers never grant a lock to more clients at a time than allowed. They grant it first
-//!   come, first served. A release wakes only the clients that are next in line.
+//!   come, first served. A release wakes only the clients that are next in line, and those that
+//!   follow them directly.
 //! * If a lock is lost with its session, its guard reports the loss before another client can get
 //!   the lock, even if no server can be reached: see [`Hold`].
 //! * Each holder gets a [fence](Hold::fence) (a fencing token): a number larger than every earlier
@@ -55,7 +56,7 @@
 //! notices that it has lost the lock. No lock over a network can prevent that, but the protected
 //! resource can [check the fence](#fencing). The same holds if somebody deletes the holder's node:
 //! the next client gets the lock at once, and the guard [finds out
-//! afterwards](Hold#if-the-node-is-deleted). Polling `is_held` alone does not detect the deletion.
+//! afterwards](Hold#if-the-node-is-deleted). Polling `is_held` alone may not detect the deletion.
 //!
 //! # Layout
 //!
@@ -71,6 +72,7 @@
 pub(crate) mod delayed;
 pub(crate) mod guard;
 mod hand_over;
+mod look_ahead;
 pub(crate) mod multi;
 pub(crate) mod mutex;
 pub(crate) mod queue;

@@ -1,8 +1,9 @@
 //! The queue of contenders at one path, which locks and elections share.
 //!
-//! Each contender creates a node at the end of the queue, and waits until no rival is before it. It
-//! watches only its *predecessor*, the last rival before it. So a release wakes one waiter, or the
-//! readers behind a writer. The waiter then lists the queue again before it claims the lock.
+//! Each contender creates a node at the end of the queue, and waits until no rival is before it. Its
+//! *predecessor* is the last rival before it. It watches one rival at a time: first the rival before
+//! its predecessor, and then the predecessor; see [`look_ahead`](super::look_ahead). So a release
+//! wakes two waiters, however many there are, or the readers behind two writers.
 //!
 //! Consecutive contenders of one client need neither the watch nor the listing: see
 //! [`hand_over`](super::hand_over).
@@ -24,14 +25,15 @@ use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode, wait_for_other_node};
+use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode};
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
+use crate::recipes::lock::look_ahead::{WaitOutcome, Waiter, list_contenders};
 use crate::recipes::lock::renewal::ExhaustedParent;
 use crate::recipes::lock::revocation::REVOKE;
 use crate::recipes::lock::role::ContenderRole;
-use crate::recipes::lock::who_holds::{self, LockDecision};
+use crate::recipes::lock::who_holds::{self, LockDecision, LookAhead};
 
 /// A client that holds or waits for a lock, a semaphore's lease or the leadership of an election.
 /// (For the members of a party, see [`Member`](crate::recipes::membership::Member).)
@@ -81,8 +83,8 @@ enum AcquireStep {
     List,
     /// Decide from these contenders who holds the lock.
     Decide(ChildNames),
-    /// Wait until the node with this name is gone.
-    WaitFor(String),
+    /// Wait until the node with the name `predecessor` is gone.
+    WaitFor { predecessor: String, look_ahead: LookAhead },
     /// The contender is first in line. Check that its session is alive, and take the lock.
     Claim,
     /// The contender's node is gone, so the caller needs a new node.
@@ -212,10 +214,12 @@ impl LockQueue {
         };
         loop {
             step = match step {
-                AcquireStep::List => AcquireStep::Decide(self.list(&session, call)?),
+                AcquireStep::List => {
+                    AcquireStep::Decide(list_contenders(&self.target, &session, call)?)
+                }
                 AcquireStep::Decide(children) => self.decide(hold, children, call)?,
-                AcquireStep::WaitFor(predecessor) => {
-                    self.wait_for_predecessor(hold, &predecessor, &session, call)?
+                AcquireStep::WaitFor { predecessor, look_ahead } => {
+                    self.wait_for_predecessor(hold, &predecessor, look_ahead, &session, call)?
                 }
                 AcquireStep::Claim => {
                     hold.ignore_past_silence();
@@ -240,14 +244,6 @@ impl LockQueue {
         Ok(true)
     }
 
-    /// Lists the children of the lock's node. A missing node has no children.
-    fn list(&self, session: &Session, call: &Call<'_>) -> Result<ChildNames> {
-        match call.read(session, op::GetChildren::new(self.path())) {
-            Err(error) if error.is_no_node() => Ok(ChildNames::default()),
-            children => children,
-        }
-    }
-
     /// Turns a listing into the next step. The listing is freed before any wait; otherwise n
     /// waiters would keep n² names in memory.
     fn decide(
@@ -256,9 +252,14 @@ impl LockQueue {
         children: ChildNames,
         call: &Call<'_>,
     ) -> Result<AcquireStep> {
-        match who_holds::decide(&children, hold.own_node().name(), self.role.rivals(), 1) {
+        let own = hold.own_node().name();
+        let rivals = self.role.rivals();
+        match who_holds::decide(&children, own, rivals, 1) {
             LockDecision::Held => Ok(AcquireStep::Claim),
-            LockDecision::Wait { predecessor } => Ok(AcquireStep::WaitFor(predecessor.to_owned())),
+            LockDecision::Wait { predecessor } => Ok(AcquireStep::WaitFor {
+                predecessor: predecessor.to_owned(),
+                look_ahead: who_holds::look_ahead(&children, own, rivals, predecessor),
+            }),
             LockDecision::Missing => {
                 hold.skip_delete_on_drop();
                 Ok(AcquireStep::StartOver)
@@ -278,6 +279,7 @@ impl LockQueue {
         &self,
         hold: &mut Hold,
         predecessor: &str,
+        look_ahead: LookAhead,
         session: &Session,
         call: &Call<'_>,
     ) -> Result<AcquireStep> {
@@ -296,8 +298,12 @@ impl LockQueue {
                 SiblingWait::MustWatch => {}
             }
         }
-        wait_for_other_node(session, self.path(), predecessor, call)?;
-        Ok(AcquireStep::List)
+        let waiter = Waiter { target: &self.target, rivals: self.role.rivals(), hold, predecessor };
+        Ok(match waiter.wait(look_ahead, call)? {
+            WaitOutcome::HandedOver => AcquireStep::Claim,
+            WaitOutcome::Listed(children) => AcquireStep::Decide(children),
+            WaitOutcome::MustList => AcquireStep::List,
+        })
     }
 
     /// Describes a new contender's node.

@@ -2,8 +2,7 @@
 //!
 //! Readers and writers wait in one queue. A reader waits for the last writer before it, and a
 //! writer waits for the last contender before it. Nobody overtakes, so neither side starves. A
-//! reader's release wakes at most the writer behind it. A writer's release wakes the writer or the
-//! readers behind it.
+//! release wakes only the contenders that are next in line, and those that follow them directly.
 
 use std::time::Duration;
 

@@ -159,8 +159,8 @@ pub(crate) enum LockDecision<'a> {
 /// match no pattern in `rivals` are ignored. `own` need not be a rival: a reader's rivals are the
 /// writers. If `leases` is 0, it is treated as 1.
 ///
-/// With one lease, the predecessor is the last rival before `own`, so each release wakes one
-/// waiter. With more leases, *any* earlier contender may release first, so the caller must watch
+/// With one lease, the predecessor is the last rival before `own`.
+/// With more leases, *any* earlier contender may release first, so the caller must watch
 /// the children instead.
 pub(crate) fn decide<'a>(
     children: impl IntoIterator<Item = &'a str> + Clone,
@@ -187,6 +187,48 @@ pub(crate) fn decide<'a>(
     let (_, rival, _) =
         before.select_nth_unstable_by(watched, |a, b| a.sort_key().cmp(&b.sort_key()));
     LockDecision::Wait { predecessor: rival.name }
+}
+
+/// When a waiter can list the contenders for the last time; see [`look_ahead`](super::look_ahead).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LookAhead {
+    /// Only the predecessor is before the waiter.
+    Now,
+    /// Once the rival with this name has left. It is the last one before the predecessor.
+    After(String),
+    /// Only after the predecessor has left, because the predecessor may downgrade. It then leaves
+    /// a reader with the same number, for which the waiter has to wait too.
+    Never,
+}
+
+/// Decides when the owner of the node `own`, which waits for `predecessor`, lists for the last time.
+pub(crate) fn look_ahead<'a>(
+    children: impl IntoIterator<Item = &'a str> + Clone,
+    own: &str,
+    rivals: &[NamePattern<'_>],
+    predecessor: &str,
+) -> LookAhead {
+    let waits_for_readers = rivals.iter().any(|rival| rival.kind == ContenderKind::Shared);
+    let may_downgrade = ContenderName::parse(predecessor, EXCLUSIVE).is_some();
+    if waits_for_readers && may_downgrade {
+        return LookAhead::Never;
+    }
+    match decide(children, own, rivals, 2) {
+        LockDecision::Held => LookAhead::Now,
+        LockDecision::Wait { predecessor: rival } => LookAhead::After(rival.to_owned()),
+        LockDecision::Exhausted | LockDecision::Missing => LookAhead::Never,
+    }
+}
+
+/// Whether the node `own` holds the lock as soon as `predecessor` is deleted.
+pub(crate) fn is_next<'a>(
+    children: impl IntoIterator<Item = &'a str> + Clone,
+    own: &str,
+    rivals: &[NamePattern<'_>],
+    predecessor: &str,
+) -> bool {
+    decide(children.clone(), own, rivals, 1) == LockDecision::Wait { predecessor }
+        && look_ahead(children, own, rivals, predecessor) == LookAhead::Now
 }
 
 /// Returns the names of all contenders, in the order in which they get the lock.

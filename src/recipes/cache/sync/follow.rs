@@ -3,18 +3,23 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use super::budget::BudgetShare;
 use super::one_shot_watches::OneShotWatches;
 use super::persistent_watch::PersistentWatch;
 use super::{RootAccess, Tree, TreeSync};
+use crate::client::op;
 use crate::client::rules::reread::{Reread, RereadReason, WatchCoverage};
 use crate::client::session::Session;
+use crate::client::task::request::TaskRequest;
 use crate::client::task::{Polled, Suspend, Turn};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::io::handoff::watch_events::WatchEvents;
+use crate::proto::acl::Acl;
 use crate::proto::event::EventKind;
+use crate::proto::stat::Stat;
 
 pub(super) struct Follower {
     watches: TreeWatches,
@@ -23,6 +28,9 @@ pub(super) struct Follower {
     has_read_batch: bool,
     /// When to compare every node with the server.
     reread: Reread,
+    budget: BudgetShare,
+    /// The client's last zxid when the last comparison began.
+    compared_zxid: i64,
 }
 
 enum FollowState {
@@ -35,6 +43,9 @@ enum FollowState {
     Reading { session: Session, seen_zxid: i64, compares_all: bool },
     /// Waits for an event, at most until this time.
     Waiting(Deadline),
+    /// Sends a small read, whose reply shows the server's zxid. If that is still the zxid of the
+    /// last comparison, nothing can have changed.
+    CheckingZxid(Session, TaskRequest<(Vec<Acl>, Stat)>),
 }
 
 enum TreeWatches {
@@ -72,31 +83,33 @@ impl Follower {
 
     fn new(sync: &TreeSync, session: &Session, mut watches: TreeWatches) -> Self {
         watches.plan_comparison(sync);
-        let reread = watches.schedule_reread(sync);
+        let reread = watches.schedule_reread(sync, Duration::MAX);
         Self {
             watches,
             state: FollowState::Filling(session.clone()),
             has_read_batch: false,
             reread,
+            budget: BudgetShare::new(session),
+            compared_zxid: session.last_zxid(),
         }
     }
 
     /// Succeeds when the session has ended.
     pub(super) fn run(&mut self, sync: &TreeSync, turn: &mut Turn<'_>) -> Polled<()> {
         loop {
-            match &self.state {
+            match &mut self.state {
                 FollowState::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
                     sync.forget_large_reply();
                     sync.tree
                         .change(|tree| tree.watch_events = Some(self.watches.events().clone()));
-                    self.reread = self.watches.schedule_reread(sync);
+                    self.schedule_comparison(sync);
                 }
                 FollowState::Draining => {}
-                &FollowState::Reading { ref session, seen_zxid, compares_all } => {
+                &mut FollowState::Reading { ref session, seen_zxid, compares_all } => {
                     self.watches.run(sync, session, turn)?;
                     if compares_all {
-                        self.reread = self.watches.schedule_reread(sync);
+                        self.schedule_comparison(sync);
                     }
                     sync.tree.change(|tree| tree.settle_up_to(seen_zxid));
                     // A batch of reads covers only the transactions that were seen before the batch
@@ -113,6 +126,18 @@ impl Follower {
                     if reason.is_none() && !until.is_over() {
                         return Err(Suspend::Wait(*until));
                     }
+                    if reason == Some(RereadReason::Interval) && self.may_skip_comparison(sync) {
+                        let session = sync.client.session()?;
+                        self.state = FollowState::CheckingZxid(session, TaskRequest::default());
+                        continue;
+                    }
+                }
+                FollowState::CheckingZxid(session, request) => {
+                    let reply = request.read(turn, session, || op::GetAcl::new(&*sync.root))?;
+                    let has_reply = reply.err().is_none_or(|error| error.is_no_node());
+                    if has_reply && self.may_skip_comparison(sync) {
+                        self.schedule_comparison(sync);
+                    }
                 }
             }
             self.state = FollowState::Draining;
@@ -121,6 +146,19 @@ impl Follower {
             let Some(state) = self.take_batch(sync)? else { return Ok(()) };
             self.state = state;
         }
+    }
+
+    /// Whether the client has seen no transaction since the last comparison began, and a check of
+    /// the zxid is cheaper than another comparison.
+    fn may_skip_comparison(&self, sync: &TreeSync) -> bool {
+        sync.client.last_zxid() == self.compared_zxid
+            && comparison_bytes(sync) > MAX_UNCHECKED_BYTES
+    }
+
+    /// Schedules the next comparison of all nodes.
+    fn schedule_comparison(&mut self, sync: &TreeSync) {
+        let interval = self.budget.next_interval(comparison_bytes(sync));
+        self.reread = self.watches.schedule_reread(sync, interval);
     }
 
     /// Returns what to do about the events that have arrived, or `None` if the session has ended.
@@ -153,6 +191,7 @@ impl Follower {
         batch.changed_paths.extend(skipped);
         let session = sync.client.session()?;
         if compares_all {
+            self.compared_zxid = session.last_zxid();
             self.watches.plan_comparison(sync);
         }
         match &mut self.watches {
@@ -163,10 +202,17 @@ impl Follower {
     }
 }
 
+/// Returns about how many bytes a comparison of all nodes receives.
+fn comparison_bytes(sync: &TreeSync) -> u64 {
+    sync.tree.lock().comparison_bytes + sync.unmatched_bytes.get()
+}
+
+/// A comparison of up to this many bytes is not worth a check of the zxid first.
+const MAX_UNCHECKED_BYTES: u64 = 4096;
+
 impl TreeWatches {
     /// Schedules the next comparison of all nodes. Call this when a comparison has ended.
-    fn schedule_reread(&self, sync: &TreeSync) -> Reread {
-        let nodes = sync.tree.lock().nodes.len();
+    fn schedule_reread(&self, sync: &TreeSync, interval: Duration) -> Reread {
         let current = sync.client.scope().connection();
         let connection = match self {
             // The client may have reconnected during the comparison.
@@ -175,13 +221,14 @@ impl TreeWatches {
         };
         let reports_reconnects = matches!(self, Self::Persistent(_));
         Reread::after_read(
-            WatchCoverage::Tree { nodes, reports_reconnects },
+            WatchCoverage::Tree { interval, reports_reconnects },
             connection,
             Instant::now(),
         )
     }
 
     fn plan_comparison(&mut self, sync: &TreeSync) {
+        sync.unmatched_bytes.set(0);
         match self {
             Self::OneShot(watches) => watches.plan_comparison(sync),
             Self::Persistent(watch) => watch.plan_comparison(sync),

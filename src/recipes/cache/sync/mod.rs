@@ -11,7 +11,7 @@
 //! only the reply updates the tree. So late or merged events do no harm.
 //!
 //! Servers send no event for a node that this client may not read at that moment. So every node is
-//! also compared with the server now and then.
+//! also compared with the server now and then, within the client's [`budget`].
 //!
 //! Some servers have no persistent watches. There each node has two one-shot watches
 //! ([`OneShotWatches`]), and each read sets its watch again.
@@ -19,6 +19,7 @@
 //! With a pattern, only the nodes that match and those above them are read, and the order of
 //! transactions is kept: see [`history`](crate::recipes::cache::history).
 
+mod budget;
 mod follow;
 mod one_shot_watches;
 mod persistent_watch;
@@ -48,6 +49,7 @@ use crate::recipes::common::waitable::Waitable;
 use crate::session::features::ServerFeature;
 use crate::session::state::SessionState;
 use follow::Follower;
+use tree::LARGE_DATA_LEN;
 use unreadable::UnreadableNodes;
 
 pub use tree::CacheEvent;
@@ -62,6 +64,8 @@ pub(crate) struct TreeSync {
     pattern: Option<Arc<GlobPattern>>,
     /// The highest zxid in the stats that this session has read.
     seen_zxid: Cell<i64>,
+    /// The bytes of the listed names that cannot match the pattern, since the last comparison began.
+    unmatched_bytes: Cell<u64>,
     root_access: Cell<RootAccess>,
     /// The last backoff after a reply above `max_reply`. Zero once every node was read again.
     large_reply_backoff: Cell<Duration>,
@@ -190,6 +194,7 @@ impl TreeSync {
             root: root.clone(),
             pattern,
             seen_zxid: Cell::new(0),
+            unmatched_bytes: Cell::new(0),
             root_access: Cell::new(if is_awaited {
                 RootAccess::Awaited
             } else {
@@ -327,7 +332,12 @@ impl TreeSync {
         names.iter().filter_map(move |name| {
             child.truncate(parent);
             child.push_str(name);
-            if self.is_relevant(&child) { Some(child.as_str().into()) } else { None }
+            if self.is_relevant(&child) {
+                return Some(child.as_str().into());
+            }
+            // A name comes with four bytes for its length.
+            self.unmatched_bytes.set(self.unmatched_bytes.get() + name.len() as u64 + 4);
+            None
         })
     }
 
@@ -356,7 +366,3 @@ pub(super) fn latest_zxid(client: &Client) -> Option<i64> {
 
 /// The number of nodes that are read at a time.
 const MAX_READS_IN_FLIGHT: usize = 1024;
-
-/// If a node has more bytes of data than this, a comparison checks its stat first, and reads the
-/// data only if it has changed.
-const LARGE_DATA_LEN: i32 = 1024;

@@ -9,6 +9,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::error::{At, Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
+use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::stat::Stat;
 use crate::recipes::cache::history::History;
@@ -53,6 +54,8 @@ pub(crate) type ChangedNode = (Arc<str>, Option<Arc<NodeData>>);
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: NodeStore,
+    /// About how many bytes a comparison of all nodes with the server receives.
+    pub(super) comparison_bytes: u64,
     /// How many times a node was stored or removed.
     change_count: u64,
     /// The paths of the last [`MAX_RECENT_CHANGES`] changes. `None` until the first call of
@@ -126,6 +129,9 @@ impl Tree {
         let node = CachedNode::new(path, data, stat);
         let new = if self.listeners.is_empty() { None } else { Some(node.data()) };
         let before = self.nodes.put(node);
+        self.comparison_bytes += comparison_bytes(path, &stat);
+        self.comparison_bytes -=
+            before.as_ref().map_or(0, |old| comparison_bytes(path, &old.stat()));
         self.count_change(path);
         if let Some(history) = &mut self.history {
             history.put(path, before.as_ref().map(CachedNode::stat), stat);
@@ -146,6 +152,7 @@ impl Tree {
             history.note_missing(path);
         }
         let Some(before) = self.nodes.remove(path) else { return };
+        self.comparison_bytes -= comparison_bytes(path, &before.stat());
         self.count_change(path);
         if let Some(history) = &mut self.history {
             history.remove(&before.path(), before.stat());
@@ -289,6 +296,19 @@ impl Waitable<Tree> {
         self.wait(call, |tree| tree.find_or_end(call, &mut find))?
     }
 }
+
+/// Returns about how many bytes the comparison of one node receives.
+fn comparison_bytes(path: &str, stat: &Stat) -> u64 {
+    let data_len = if stat.data_length > LARGE_DATA_LEN { 0 } else { stat.data_length };
+    NODE_OVERHEAD_BYTES + path::name(path).len() as u64 + u64::try_from(data_len).unwrap_or(0)
+}
+
+/// If a node has more bytes of data than this, a comparison checks its stat first, and reads the
+/// data only if it has changed.
+pub(super) const LARGE_DATA_LEN: i32 = 1024;
+
+/// The headers and the stat in the replies about one node.
+const NODE_OVERHEAD_BYTES: u64 = 100;
 
 /// How many changed paths the tree remembers for `changed_since`.
 const MAX_RECENT_CHANGES: usize = 256;
