@@ -136,7 +136,8 @@
 //! * A recipe changes no ACL that it did not set. A node that the client may not read counts like
 //!   any other node, but its data is missing. Servers since 3.8.4 and 3.9.2 also hide its session
 //!   and fence.
-//! * In locks, semaphores and elections, a release wakes only the clients that are next in line.
+//! * In locks, semaphores and elections, a release wakes only the clients that are next in line, and
+//!   those that follow them directly.
 //! * If a server refuses a request temporarily, because it is overloaded or has lost its quorum,
 //!   the recipe waits and tries again, as after a lost connection. See
 //!   [`Error::is_transient`](crate::Error::is_transient).
@@ -181,6 +182,8 @@
 //! * A handle of a queue or a value [reads the line](self#races-and-turns) in every 16th call,
 //!   which takes one more round trip.
 //!
+//! [The guide](crate::guide::performance#many-sessions) has the load of 100 and of 1,000 sessions.
+//!
 //! # The shared thread
 //!
 //! All members, registrations, persistent nodes, caches, globs and revocations of one client share
@@ -188,7 +191,7 @@
 //! the last one or with the client. The recipes take short turns and pipeline their requests, so no
 //! recipe waits for another recipe's replies. The thread runs none of your code except the logger,
 //! and a callback that blocks does not delay it. A [`Latch`] and a [`Consumer`] run your code, so
-//! each has its own thread.
+//! each has its own threads.
 
 // To add a recipe, read the head of `common/mod.rs`.
 //

@@ -95,6 +95,10 @@ impl Worker {
         !self.scope.shared.is_forked() && self.context.state.lock().exit_result.is_none()
     }
 
+    pub(crate) fn is_current_thread(&self) -> bool {
+        thread::current().id() == self.thread
+    }
+
     /// Ends the thread after the current round, and ends the waits of that round.
     pub(crate) fn close(&self) {
         // In a forked child, the thread and its locks belong to the parent.
@@ -120,7 +124,7 @@ impl Worker {
         path: &str,
     ) -> Result<()> {
         self.scope.check_fork("close", path)?;
-        if thread::current().id() == self.thread {
+        if self.is_current_thread() {
             return Ok(());
         }
         let ended =

@@ -7,7 +7,8 @@
 //!    libraries' holds have.
 //! 3. It writes the item's node again. So the item's version identifies this hold.
 //!
-//! The transactions for up to [`MAX_PENDING_HOLDS`] items share one round trip.
+//! The transactions for up to [`MAX_PENDING_HOLDS`] items share one round trip. A consumer that
+//! wants one item may also try several, with a [`ClaimToken`].
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,6 +25,7 @@ use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::named_node::{INITIAL_VERSION, NamedNode, PendingNode};
 use crate::recipes::common::target::Target;
+use crate::recipes::queue::claim_token::ClaimToken;
 use crate::recipes::queue::curator_format;
 use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::held_item::HeldItem;
@@ -66,6 +68,24 @@ struct PendingHold {
     node: PendingNode,
     item: FreeItem,
     item_op: ItemOp,
+    /// The index of the operation that deletes the claim token, if there is one.
+    token_index: Option<usize>,
+}
+
+/// The outcome of a hold's transaction.
+enum HoldOutcome {
+    Held(Box<HeldItem>),
+    /// Another consumer was faster.
+    Taken,
+    /// The item is free, but the claim token is gone.
+    NoToken(Box<FreeItem>),
+}
+
+/// What a hold's transaction needs besides its item.
+#[derive(Clone, Copy)]
+struct HoldGuards<'a> {
+    directory_check: &'a Transaction<'static>,
+    token: Option<&'a ClaimToken>,
 }
 
 /// What the transaction of a hold does with the item's node.
@@ -137,9 +157,11 @@ impl HoldAcquirer<'_> {
     ) -> Result<BatchEnd> {
         let mut nodes = batch.nodes.into_iter();
         loop {
+            let tried =
+                if wanted == 1 { reader.cache.contention.items_per_attempt() } else { wanted };
             let mut free_items = Vec::new();
             let mut end = BatchEnd::Continue;
-            for node in nodes.by_ref().take(wanted) {
+            for node in nodes.by_ref().take(tried) {
                 match self.unpack(node, reader.cache.listing_id()) {
                     Ok(item) => free_items.extend(item),
                     Err(error) if free_items.is_empty() && held.is_empty() => return Err(error),
@@ -154,7 +176,18 @@ impl HoldAcquirer<'_> {
             }
 
             let started = Instant::now();
-            held.extend(self.hold_all(free_items, &batch.directory_check, reader)?);
+            let new_holds = if free_items.len() > wanted {
+                self.hold_first(free_items, &batch.directory_check, reader)?
+            } else {
+                self.hold_all(free_items, &batch.directory_check)?
+            };
+            reader.cache.contention.note_attempt(started.elapsed());
+            // A hold may have been lost during the wait for the reply.
+            for item in new_holds.into_iter().filter(HeldItem::is_held) {
+                reader.cache.held_names.insert(item.entry.name.clone());
+                reader.cache.contention.note_success();
+                held.push(item);
+            }
             if !held.is_empty() {
                 return Ok(end);
             }
@@ -172,25 +205,54 @@ impl HoldAcquirer<'_> {
         &self,
         free_items: Vec<FreeItem>,
         directory_check: &Transaction<'static>,
-        reader: &mut QueueReader<'_>,
     ) -> Result<Vec<HeldItem>> {
-        let mut pending_holds = Vec::with_capacity(free_items.len());
-        for item in free_items {
-            let is_small = item.node_data.len() <= MAX_REWRITTEN_BYTES;
-            let item_op = if is_small { ItemOp::Rewrite } else { ItemOp::CheckVersion };
-            pending_holds.push(self.submit_hold(item, item_op, directory_check)?);
-        }
+        let guards = HoldGuards { directory_check, token: None };
         let mut held = Vec::new();
-        for pending in pending_holds {
-            let Some(item) = self.wait_for_hold(pending, directory_check)? else { continue };
-            // The hold may have been lost during the wait for the reply.
-            if item.is_held() {
-                reader.cache.held_names.insert(item.entry.name.clone());
-                reader.cache.contention.note_success();
-                held.push(item);
+        for pending in self.submit_holds(free_items, guards)? {
+            if let HoldOutcome::Held(item) = self.wait_for_hold(pending, guards)? {
+                held.push(*item);
             }
         }
         Ok(held)
+    }
+
+    /// Tries `free_items` in their order, in one round trip. Returns at most one item: the first
+    /// that no other consumer has got.
+    fn hold_first(
+        &self,
+        free_items: Vec<FreeItem>,
+        directory_check: &Transaction<'static>,
+        reader: &mut QueueReader<'_>,
+    ) -> Result<Vec<HeldItem>> {
+        let extra_tries = free_items.len().saturating_sub(1);
+        let mut token = ClaimToken::submit(self.holds, self.session, self.call)?;
+        let guards = HoldGuards { directory_check, token: Some(&token) };
+        let mut held = None;
+        // A free item before the held one. Its transaction was refused at first, or the token was
+        // never created.
+        let mut passed_over = None;
+        for pending in self.submit_holds(free_items, guards)? {
+            let is_first = held.is_none() && passed_over.is_none();
+            match self.wait_for_hold(pending, guards)? {
+                HoldOutcome::Held(item) => held = Some(*item),
+                HoldOutcome::NoToken(item) if is_first => passed_over = Some(*item),
+                HoldOutcome::Taken if is_first => reader.cache.contention.note_overtaken(),
+                HoldOutcome::NoToken(_) | HoldOutcome::Taken => {}
+            }
+        }
+        if held.is_some() {
+            token.note_used();
+        } else {
+            reader.cache.contention.note_failed_tries(extra_tries);
+        }
+        let Some(first) = passed_over else { return Ok(Vec::from_iter(held)) };
+        if let Some(mut later) = held {
+            match later.delete_hold(self.call) {
+                Err(error) if error.recipe() != Some(&RecipeError::NotHeld) => return Err(error),
+                _ => {}
+            }
+        }
+        self.hold_all(vec![first], directory_check)
     }
 
     /// Returns the first item in `node`. Curator can put a node without any item; this deletes such
@@ -226,12 +288,25 @@ impl HoldAcquirer<'_> {
         }
     }
 
-    /// Sends the transaction that creates the hold.
+    /// Sends the transactions that create the holds.
+    fn submit_holds(
+        &self,
+        free_items: Vec<FreeItem>,
+        guards: HoldGuards<'_>,
+    ) -> Result<Vec<PendingHold>> {
+        let submit = |item: FreeItem| {
+            let is_small = item.node_data.len() <= MAX_REWRITTEN_BYTES;
+            let item_op = if is_small { ItemOp::Rewrite } else { ItemOp::CheckVersion };
+            self.submit_hold(item, item_op, guards)
+        };
+        free_items.into_iter().map(submit).collect()
+    }
+
     fn submit_hold(
         &self,
         item: FreeItem,
         item_op: ItemOp,
-        directory_check: &Transaction<'static>,
+        guards: HoldGuards<'_>,
     ) -> Result<PendingHold> {
         // Kazoo stores one id for each consumer. Here the threads of one session compete too, so
         // each hold has its own id.
@@ -244,33 +319,38 @@ impl HoldAcquirer<'_> {
             }
             ItemOp::CheckVersion => Transaction::new().check(item_path, item.version),
         };
-        ops = ops.and(directory_check.clone());
+        ops = ops.and(guards.directory_check.clone());
         for version in INITIAL_VERSION..item.hold_version {
             ops = ops.set_data(hold_path.clone(), id.clone(), version);
         }
+        let mut token_index = None;
+        if let Some(token) = guards.token {
+            token_index = Some(ITEM_OP_INDEX + ops.len());
+            ops = ops.and(token.delete_op());
+        }
         let node = NamedNode::begin(self.holds, self.session, &hold_path, &id, ops, self.call)?;
-        Ok(PendingHold { node, item, item_op })
+        Ok(PendingHold { node, item, item_op, token_index })
     }
 
-    /// Waits for the reply to the transaction. Returns `None` if another consumer was faster.
-    fn wait_for_hold(
-        &self,
-        pending: PendingHold,
-        directory_check: &Transaction<'static>,
-    ) -> Result<Option<HeldItem>> {
-        let PendingHold { node, item, item_op } = pending;
-        // Operation 2 is the `item_op`, and operation 3 is the directory check.
+    /// Waits for the reply to the transaction.
+    fn wait_for_hold(&self, pending: PendingHold, guards: HoldGuards<'_>) -> Result<HoldOutcome> {
+        let PendingHold { node, item, item_op, token_index } = pending;
         match node.finish(self.holds, self.call) {
-            Ok(hold) => Ok(hold.map(|hold| self.held_item(item, item_op, hold))),
+            Ok(Some(hold)) => Ok(HoldOutcome::Held(Box::new(self.held_item(item, item_op, hold)))),
+            Ok(None) => Ok(HoldOutcome::Taken),
+            Err(Error::Transaction { index, .. }) if Some(index) == token_index => {
+                Ok(HoldOutcome::NoToken(Box::new(item)))
+            }
             // Since the read, the item was consumed, held and released, or deleted with its queue.
-            Err(Error::Transaction {
-                index: 2 | 3, code: Code::NoNode | Code::BadVersion, ..
-            }) => Ok(None),
-            Err(Error::Transaction { index: 2, code: Code::NoAuth, .. })
+            Err(Error::Transaction { index, code: Code::NoNode | Code::BadVersion, .. })
+                if index == ITEM_OP_INDEX || index == ITEM_OP_INDEX + 1 =>
+            {
+                Ok(HoldOutcome::Taken)
+            }
+            Err(Error::Transaction { index: ITEM_OP_INDEX, code: Code::NoAuth, .. })
                 if item_op == ItemOp::Rewrite =>
             {
-                let pending = self.submit_hold(item, ItemOp::CheckVersion, directory_check)?;
-                self.wait_for_hold(pending, directory_check)
+                self.wait_for_hold(self.submit_hold(item, ItemOp::CheckVersion, guards)?, guards)
             }
             Err(error) => Err(error),
         }
@@ -309,6 +389,9 @@ fn hold_version(entry: &QueueEntry, item: &Stat) -> i32 {
     let extra_writes = if entry.sequence < PROTECTED_NUMBERS { item.czxid & 15 } else { 0 };
     INITIAL_VERSION + i32::try_from(extra_writes).unwrap_or(0)
 }
+
+/// The index of the [`ItemOp`] in a hold's transaction. The directory check follows it.
+const ITEM_OP_INDEX: usize = 2;
 
 /// How many items are read and held in one round. This bounds the memory for their data.
 const MAX_PENDING_HOLDS: usize = 100;

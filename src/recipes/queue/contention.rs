@@ -4,6 +4,10 @@
 //! If all others tried again at once, each item would cost a request from every consumer. So after
 //! a conflict, a consumer tries the next item, which it has read ahead. After a second conflict it
 //! backs off. The backoff grows until about two consumers are active, which keeps the server busy.
+//!
+//! That holds only for a near server. Across a network, all consumers together would get one item
+//! per round trip. So there a consumer reads further ahead, and in a locking queue it tries several
+//! items in one round trip; see [`claim_token`](super::claim_token).
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +23,13 @@ pub(super) struct Contention {
     last_success: Option<Instant>,
     /// How many items to read beyond those that the caller wants.
     read_ahead: usize,
+    /// How many further items a far consumer tries together with the first free item.
+    extra_tries: usize,
+    /// The extra tries of failed attempts that the consumer's items have not paid for yet.
+    try_debt: usize,
     has_large_items: bool,
+    /// About the shortest time that a recent attempt to get an item took.
+    shortest_attempt: Option<Duration>,
 }
 
 impl Contention {
@@ -57,20 +67,50 @@ impl Contention {
 
     /// Records that a read has found none of its items.
     pub(super) fn note_all_missing(&mut self) {
-        self.read_ahead = READ_AHEAD;
+        self.read_ahead = if self.is_far() { FAR_READ_AHEAD } else { READ_AHEAD };
+    }
+
+    /// Records how long an attempt to get items took. Long attempts raise the estimate only slowly,
+    /// because they may come from a busy server, which further requests would only slow down.
+    pub(super) fn note_attempt(&mut self, time: Duration) {
+        let aged = self.shortest_attempt.map_or(time, |last| last + last / ESTIMATE_GROWTH);
+        self.shortest_attempt = Some(aged.min(time));
+    }
+
+    /// Returns how many items to try in one round trip, in order to hold one of them.
+    pub(super) fn items_per_attempt(&self) -> usize {
+        let affordable = MAX_TRY_DEBT.saturating_sub(self.try_debt);
+        if self.is_far() { 1 + self.extra_tries.min(affordable) } else { 1 }
+    }
+
+    /// Records that an attempt has tried `count` items beyond the first, and has got none.
+    pub(super) fn note_failed_tries(&mut self, count: usize) {
+        self.try_debt += count;
+    }
+
+    fn is_far(&self) -> bool {
+        self.shortest_attempt.is_some_and(|time| time >= MIN_FAR_ATTEMPT)
+    }
+
+    /// Records that the first item that the consumer has tried was gone.
+    pub(super) fn note_overtaken(&mut self) {
+        self.note_all_missing();
+        self.extra_tries = MAX_EXTRA_TRIES;
     }
 
     /// Records that the consumer has got an item.
     pub(super) fn note_success(&mut self) {
         self.backoff -= self.backoff / BACKOFF_DECAY;
         self.has_conflicted = false;
+        self.extra_tries = self.extra_tries.saturating_sub(1);
+        self.try_debt = self.try_debt.saturating_sub(EXTRA_TRIES_PER_ITEM);
         self.last_success = Some(Instant::now());
     }
 
     /// Records that another consumer was faster, in an attempt that lasted `attempt_time`. Returns
     /// the backoff, or `None` if the next attempt may follow at once.
     pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Option<Duration> {
-        self.read_ahead = READ_AHEAD;
+        self.note_overtaken();
         if !self.has_conflicted {
             self.has_conflicted = true;
             return None;
@@ -95,8 +135,60 @@ const BACKOFF_DECAY: u32 = 16;
 /// taken up to this many items.
 const READ_AHEAD: usize = 4;
 
+/// The same for a far consumer. Its rivals may take several items during each of its round trips.
+const FAR_READ_AHEAD: usize = 16;
+
+/// Each item that a consumer tries in vain costs the servers a refused write. Each item that it gets
+/// lowers its number of tries by one.
+const MAX_EXTRA_TRIES: usize = 4;
+
+/// Bounds the extra tries of failed attempts on average, however many rivals there are.
+const EXTRA_TRIES_PER_ITEM: usize = 2;
+
+/// How many such tries a consumer may make before its items have paid for them.
+const MAX_TRY_DEBT: usize = 2 * MAX_EXTRA_TRIES;
+
+/// From this round trip on, waiting costs a consumer more than the refused writes cost the server.
+const MIN_FAR_ATTEMPT: Duration = Duration::from_millis(1);
+
+/// Each attempt raises the estimate of the shortest attempt by at most this fraction (1/64).
+const ESTIMATE_GROWTH: u32 = 64;
+
 /// Bounds the reads that may be in vain. The client merges about this many reads into one request.
 const MAX_EXTRA_READS: usize = 24;
 
 /// Larger items are not read ahead. This bounds the data that one read may transfer in vain.
 const MAX_READ_AHEAD_BYTES: usize = 16 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_items_are_tried_at_once_only_if_all_recent_attempts_were_slow() {
+        let mut contention = Contention::default();
+        contention.note_overtaken();
+        let mut after = |attempts: usize, micros| {
+            (0..attempts).for_each(|_| contention.note_attempt(Duration::from_micros(micros)));
+            contention.items_per_attempt()
+        };
+        assert_eq!([after(0, 0), after(1, 9_000), after(1, 300)], [1, 5, 1]);
+        assert_eq!([after(50, 9_000), after(50, 9_000)], [1, 5]);
+    }
+
+    #[test]
+    fn failed_tries_are_paid_for_by_items() {
+        let mut contention = Contention::default();
+        contention.note_attempt(MIN_FAR_ATTEMPT);
+        let mut attempt = |follows_success| {
+            if follows_success {
+                contention.note_success();
+            }
+            contention.note_overtaken();
+            let items = contention.items_per_attempt();
+            contention.note_failed_tries(items - 1);
+            items
+        };
+        assert_eq!([false, false, false, true, true].map(&mut attempt), [5, 5, 1, 3, 3]);
+    }
+}

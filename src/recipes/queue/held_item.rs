@@ -312,7 +312,7 @@ impl HeldItem {
         released.map_err(Error::continued_in_background)
     }
 
-    fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
+    pub(super) fn delete_hold(&mut self, call: &Call<'_>) -> Result<()> {
         loop {
             let check_item = Transaction::new().check(self.path.as_str(), self.version);
             let release = check_item.delete(&*self.hold.path, self.hold_version);

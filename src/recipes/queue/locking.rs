@@ -62,6 +62,11 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// A put and a `consume` cost one round trip each. A `get` costs three, for up to 100 items at a
 /// time, and always lists the holds. The handle of a [long queue](super#long-queues) caches the
 /// list of items, so its later gets cost two. The first `get` from a new queue costs one more.
+///
+/// If a round trip takes 1 ms or more, a `get` that has met rivals tries up to five items in one round
+/// trip, and holds the first free one. That costs the servers up to six more refused writes per
+/// item, and a short-lived ephemeral node among the holds, whose name ends with `__claim__`. In return, many
+/// workers can get several items per round trip.
 #[derive(Clone)]
 pub struct LockingQueue {
     pub(crate) store: LockingStore,
@@ -242,9 +247,39 @@ impl LockingQueue {
         &self,
         handler: impl FnMut(&HeldItem) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<HeldItem> {
-        let mut store = self.store.clone();
-        store.target = store.target.with_own_cancel();
-        ConsumerBuilder::new(store, handler)
+        ConsumerBuilder::new(self.store_for_consumer(), handler)
+    }
+
+    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at the
+    /// same time. The items begin in about their order, and may end in any order.
+    ///
+    /// One request gets the items for all idle threads, and the pool takes no item while all threads
+    /// are busy. So a pool needs fewer requests and less memory than as many separate consumers.
+    ///
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// use zookeeper_blocking::{Client, recipes::LockingQueue};
+    ///
+    /// let zk = Client::connect(connect_string)?;
+    /// let queue = LockingQueue::new(&zk, "/app/jobs")?;
+    /// queue.put_many(["resize 7.png", "resize 8.png"])?;
+    /// let pool = queue
+    ///     .consumer_pool(8, |item| std::str::from_utf8(item.data()).map(|job| println!("{job}")))
+    ///     .start()?;
+    /// # while queue.count()? > 0 {}
+    /// pool.close()?;
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    pub fn consumer_pool<E: Into<Box<dyn StdError + Send + Sync>>>(
+        &self,
+        threads: usize,
+        handler: impl Fn(&HeldItem) -> Result<(), E> + Send + Sync + 'static,
+    ) -> ConsumerBuilder<HeldItem> {
+        ConsumerBuilder::pool(self.store_for_consumer(), threads, handler)
+    }
+
+    fn store_for_consumer(&self) -> LockingStore {
+        LockingStore { target: self.store.target.with_own_cancel(), ..self.store.clone() }
     }
 
     /// Returns the number of items, held ones included. (Several that a Curator client put together

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -9,10 +11,10 @@ use crate::proto::acl::Acl;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::acquire::HoldAcquirer;
-use crate::recipes::queue::consumer::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::consumer_error::ErrorMode;
 use crate::recipes::queue::failed_items::{FailedItems, ItemKey};
 use crate::recipes::queue::held_item::HeldItem;
+use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::reader::QueueReader;
 use crate::recipes::queue::store::ItemStore;
@@ -84,7 +86,7 @@ impl LockingStore {
         &self,
         max: usize,
         when_empty: WhenEmpty,
-        mut failed_items: Option<&mut FailedItems>,
+        failed_items: Option<&Mutex<FailedItems>>,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
         if max == 0 {
@@ -93,8 +95,8 @@ impl LockingStore {
         let Self { target, items, holds } = self;
         call.in_a_session(&target.client, |session| {
             let acquirer = HoldAcquirer { target, items, holds, session, call };
-            let mut reader = QueueReader::for_consumer(items, Some(holds), session, call)
-                .skipping(failed_items.as_deref_mut());
+            let mut reader =
+                QueueReader::for_consumer(items, Some(holds), session, call).skipping(failed_items);
             loop {
                 let held = acquirer.acquire(&mut reader, max)?;
                 if !held.is_empty() || when_empty == WhenEmpty::Return {
@@ -122,7 +124,7 @@ impl ItemSource<HeldItem> for LockingStore {
         &self,
         max: usize,
         stop: &Arc<StopRequest>,
-        failed_items: &mut FailedItems,
+        failed_items: &Mutex<FailedItems>,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
         let mut held = self.get_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;

@@ -3,7 +3,7 @@
 //! * [`Queue`]: an item is removed when it is taken. If its consumer dies, the item is lost.
 //! * [`LockingQueue`]: a consumer holds an item during the work, and removes the item afterwards.
 //!   If the consumer dies, another consumer gets the item.
-//! * [`Consumer`]: a thread that calls your function with each item of either queue.
+//! * [`Consumer`]: one thread or a pool of threads that call your function with each item of either queue.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -131,8 +131,9 @@
 //! faster, or the put has waited for room. Taking an item costs three round trips, or two in a long
 //! queue.
 //!
-//! More consumers do not empty a queue faster than one consumer that does nothing else, because
-//! they all compete for the first item. For more throughput, take items in batches. A consumer that
+//! All consumers compete for the first item. So those of a [`Queue`] together make less than one
+//! `take` per round trip; those of a [`LockingQueue`] can [get several items](LockingQueue#cost). For
+//! more throughput, take items in batches, or use a [pool](Queue::consumer_pool). A consumer that
 //! loses twice in a row backs off: at first for a few round trips, later for up to 1 s, but never
 //! longer than the other consumers need for the remaining items. If it keeps losing, it [gets a
 //! turn](super#races-and-turns).
@@ -159,7 +160,7 @@
 //!   no new item: 100, plus one for every 16 items.
 //! * **Memory.** A name takes about 80 bytes; the items' data is not cached. Each thread that uses
 //!   the handle concurrently has its own copy of the names, and the handle keeps up to 16 copies.
-//!   `contains` and `remove` search all names.
+//!   The threads of a pool share one copy. `contains` and `remove` search all names.
 //!
 //! The handle lists the queue again in the following cases. A call that learns this from its first
 //! round trip reads its items twice, and needs four round trips. It needs two more if it also sets
@@ -179,21 +180,26 @@
 // | what is public? | `plain`, `locking`, `held_item`, `consumer`, `consumer_error`, `item` |
 // | what does a handle consist of? | `store`, `locking_store` |
 // | how are items named and packed? | `kind`, `curator_format` |
-// | how is an item put, taken, held or counted? | `put`; `take` and `removal`; `acquire`; `queries` |
+// | how is an item put, taken, held or counted? | `put`; `take` and `removal`; `acquire` and `claim_token`; `queries` |
+// | what do the threads of a consumer do? | `consumer_thread`, `dispatch`, `item_source` |
 // | how does a call find the first items? | `reader`, which lists its four parts |
 // | what does a handle remember between calls? | `name_cache`, `contention`; a consumer also `failed_items` |
 // | what if the queue's node is replaced, or its numbers run out? | `directory`, `renewal` |
 
 mod acquire;
+mod claim_token;
 pub(crate) mod consumer;
 pub(crate) mod consumer_error;
+mod consumer_thread;
 mod contention;
 mod curator_format;
 mod directory;
+mod dispatch;
 mod failed_items;
 mod fetch;
 pub(crate) mod held_item;
 pub(crate) mod item;
+pub(crate) mod item_source;
 pub(crate) mod kind;
 pub(crate) mod locking;
 mod locking_store;

@@ -9,8 +9,9 @@ use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::consumer::{ConsumerBuilder, FromItem};
+use crate::recipes::queue::consumer::ConsumerBuilder;
 use crate::recipes::queue::item::{IntoItem, Item};
+use crate::recipes::queue::item_source::FromItem;
 use crate::recipes::queue::kind::QueueKind;
 use crate::recipes::queue::store::ItemStore;
 
@@ -223,13 +224,28 @@ impl Queue {
         self.consumer_of(handler)
     }
 
+    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at the
+    /// same time. The items begin in about their order, and may end in any order.
+    ///
+    /// One request gets the items for all idle threads, and the pool takes no item while all threads
+    /// are busy. So a pool needs fewer requests and less memory than as many separate consumers.
+    pub fn consumer_pool<E: Into<Box<dyn StdError + Send + Sync>>>(
+        &self,
+        threads: usize,
+        handler: impl Fn(&Item) -> Result<(), E> + Send + Sync + 'static,
+    ) -> ConsumerBuilder<Item> {
+        ConsumerBuilder::pool(self.store_for_consumer(), threads, handler)
+    }
+
     pub(crate) fn consumer_of<I: FromItem + 'static, E: Into<Box<dyn StdError + Send + Sync>>>(
         &self,
         handler: impl FnMut(&I) -> Result<(), E> + Send + 'static,
     ) -> ConsumerBuilder<I> {
-        let mut items = self.items.clone();
-        items.target = items.target.with_own_cancel();
-        ConsumerBuilder::new(items, handler)
+        ConsumerBuilder::new(self.store_for_consumer(), handler)
+    }
+
+    fn store_for_consumer(&self) -> ItemStore {
+        ItemStore { target: self.items.target.with_own_cancel(), ..self.items.clone() }
     }
 
     /// Returns the number of items. (Several that a Curator client put together count as one.) The

@@ -12,6 +12,8 @@
 use std::mem;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use crate::backoff::jittered;
 use crate::client::Client;
 use crate::client::call::Call;
@@ -42,7 +44,7 @@ pub(crate) struct QueueReader<'a> {
     pub(super) consistency: Consistency,
     pub(super) competitor: Competitor<'a>,
     /// The items that the call skips for now. Only a [`Consumer`](super::Consumer) skips items.
-    pub(super) failed_items: Option<&'a mut FailedItems>,
+    pub(super) failed_items: Option<&'a Mutex<FailedItems>>,
     /// The number of the connection on which this call's `sync` has succeeded.
     synced_connection: Option<u64>,
     has_succeeded: bool,
@@ -124,7 +126,7 @@ impl<'a> QueueReader<'a> {
     }
 
     /// Makes the reader skip the `failed_items` whose backoff has not ended.
-    pub(super) fn skipping(mut self, failed_items: Option<&'a mut FailedItems>) -> Self {
+    pub(super) fn skipping(mut self, failed_items: Option<&'a Mutex<FailedItems>>) -> Self {
         self.failed_items = failed_items;
         self.update_skipped();
         self
@@ -132,14 +134,14 @@ impl<'a> QueueReader<'a> {
 
     /// Stops skipping the failed items whose backoff has ended by now.
     pub(super) fn update_skipped(&mut self) {
-        if let Some(failed_items) = &mut self.failed_items {
-            failed_items.begin_search(Instant::now());
+        if let Some(failed_items) = self.failed_items {
+            failed_items.lock().begin_search(Instant::now());
         }
     }
 
     /// Returns the time until which the call skips this item, if it does.
     pub(super) fn skipped_until(&self, entry: &QueueEntry) -> Option<Instant> {
-        self.failed_items.as_ref()?.skipped_until(&entry.name)
+        self.failed_items?.lock().skipped_until(&entry.name)
     }
 
     /// Creates a reader that sees all items, including held items.

@@ -12,12 +12,15 @@
 use std::mem;
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 use crate::error::Result;
 use crate::proto::stat::Stat;
+use crate::recipes::common::turns::Yielded;
 use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
 use crate::recipes::queue::kind::QueueEntry;
-use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
+use crate::recipes::queue::reader::{AfterConflict, CacheState, ItemFilter, QueueReader};
 use crate::recipes::queue::store::MAX_BATCH_LEN;
 
 /// The outcome of a search for the first items.
@@ -51,8 +54,8 @@ impl QueueReader<'_> {
             if matches!(found, SearchOutcome::NeedsListing) {
                 return Ok(found);
             }
-            if let Some(failed_items) = &mut self.failed_items {
-                failed_items.forget_old(self.cache.entries.len(), Instant::now());
+            if let Some(failed_items) = self.failed_items {
+                failed_items.lock().forget_old(self.cache.entries.len(), Instant::now());
             }
             let SearchOutcome::Found(mut batch) = found else { return Ok(found) };
             self.remove_skipped(&mut batch);
@@ -67,7 +70,8 @@ impl QueueReader<'_> {
     /// Removes the failed items from `batch` that the call must skip. Another consumer has requeued
     /// these items, so only their content shows which items they are.
     fn remove_skipped(&mut self, batch: &mut ItemBatch) {
-        let Some(failed_items) = self.failed_items.as_mut().filter(|it| !it.is_empty()) else {
+        let Some(mut failed_items) = self.failed_items.map(Mutex::lock).filter(|it| !it.is_empty())
+        else {
             return;
         };
         let kind = self.store.kind;
@@ -140,6 +144,7 @@ impl QueueReader<'_> {
         let mut stale_count =
             if self.cache_state == CacheState::Unverified { self.clear_old_holds() } else { 0 };
         let mut had_short_round = false;
+        let mut has_waited = false;
         loop {
             let started = Instant::now();
             let batch = match self.search_round(filter, max, stale_count)? {
@@ -168,9 +173,11 @@ impl QueueReader<'_> {
                 return Ok(SearchOutcome::NeedsListing);
             }
             // If one round cannot read all stale names, a short round is no sign of a conflict.
-            if is_contended && stale_count < MAX_BATCH_LEN {
-                self.note_conflict(started.elapsed())?;
-                self.competitor.yield_to_line(self.call)?;
+            // Neither is the first round after a wait, which only shows how far the others have got.
+            if !mem::take(&mut has_waited) && is_contended && stale_count < MAX_BATCH_LEN {
+                let next = self.note_conflict(started.elapsed())?;
+                let yielded = self.competitor.yield_to_line(self.call)?;
+                has_waited = next == AfterConflict::ReadAgain || yielded == Yielded::Yes;
             }
             stale_count = stale_count.min(MAX_BATCH_LEN);
             // The estimate may be too high, and then the next round would read large items in vain.

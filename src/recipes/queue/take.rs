@@ -11,6 +11,8 @@
 
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
@@ -72,7 +74,7 @@ impl ItemStore {
         &self,
         max: usize,
         when_empty: WhenEmpty,
-        failed_items: Option<&mut FailedItems>,
+        failed_items: Option<&Mutex<FailedItems>>,
         call: &Call<'_>,
     ) -> Result<Vec<Item>> {
         if max == 0 {
@@ -117,7 +119,10 @@ impl ItemStore {
             // Curator can put a node without any item. Deleting it is not the result of the call.
             let call = if items.is_empty() { reader.call.auxiliary() } else { *reader.call };
             let started = Instant::now();
-            match self.remove_nodes(&removals, None, directory_check.clone(), &session, &call)? {
+            let outcome =
+                self.remove_nodes(&removals, None, directory_check.clone(), &session, &call)?;
+            reader.cache.contention.note_attempt(started.elapsed());
+            match outcome {
                 RemovalOutcome::Removed => {
                     for (node, removal) in nodes.iter().zip(&removals) {
                         if removal.remainder.is_none() {

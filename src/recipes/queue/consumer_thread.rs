@@ -1,0 +1,180 @@
+//! The loop that each thread of a [consumer](super::consumer) runs.
+//!
+//! ```text
+//!            ┌──────────────────────────────────────────────────────────────┐
+//!            ▼                                                              │
+//!  wait for an item ─▶ handler ─▶ success: remove the item ─────────────────┤
+//!            │            └─────▶ failure: remove or requeue the item ──────┤
+//!            └─ error: report it, back off ─────────────────────────────────┘
+//! ```
+//!
+//! An item that fails has its own backoff, during which the consumer skips it: see
+//! [`failed_items`](super::failed_items).
+
+use std::error::Error as StdError;
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use crate::client::call::Call;
+use crate::error::{Applied, Error, RecipeError, Result};
+use crate::io::logging::client_log;
+use crate::path;
+use crate::proto::code::Code;
+use crate::recipes::common::stop::StopRequest;
+use crate::recipes::common::target::Target;
+use crate::recipes::common::worker::WorkerContext;
+use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
+use crate::recipes::queue::dispatch::{Dispatcher, Fetcher, Work};
+use crate::recipes::queue::failed_items::{FailedItems, ItemFailure};
+use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
+
+pub(super) type HandlerFn<I> =
+    Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;
+pub(super) type OnErrorFn = Box<dyn FnMut(&ConsumerError) + Send>;
+
+/// The state that the threads of a consumer share.
+pub(super) struct ConsumerPool<I> {
+    pub(super) target: Target,
+    pub(super) queue: Box<dyn ItemSource<I>>,
+    pub(super) mode: ErrorMode,
+    pub(super) batch: usize,
+    pub(super) on_error: Mutex<OnErrorFn>,
+    pub(super) stop: Arc<StopRequest>,
+    pub(super) failed_items: Mutex<FailedItems>,
+    pub(super) dispatcher: Dispatcher<I>,
+}
+
+/// The state of one of a consumer's threads.
+pub(super) struct ConsumerThread<'a, I> {
+    pub(super) pool: &'a ConsumerPool<I>,
+    pub(super) worker: &'a WorkerContext,
+    pub(super) handler: HandlerFn<I>,
+}
+
+impl<I> ConsumerThread<'_, I> {
+    /// A thread ends only as the fetcher, so no fetched item is left without a thread.
+    pub(super) fn run(mut self) -> Result<()> {
+        loop {
+            let items = match self.pool.dispatcher.next_work() {
+                Work::Handle(items) => items,
+                Work::Fetch(_) if self.worker.is_closed() => return Ok(()),
+                Work::Fetch(fetcher) => self.fetch(fetcher)?,
+            };
+            self.consume_all(items);
+        }
+    }
+
+    /// Waits for the items of all idle threads, until the consumer is closed. Returns this thread's
+    /// items. After an error, it backs off for all threads, and returns no items.
+    fn fetch(&self, fetcher: Fetcher<'_, I>) -> Result<Vec<I>> {
+        let ConsumerPool { target, queue, batch, stop, failed_items, .. } = self.pool;
+        let max = batch.saturating_mul(fetcher.idle_count);
+        let fetch = |call: &Call<'_>| queue.next_batch(max, stop, failed_items, call);
+        let (items, round) =
+            match self.worker.run_until_closed(&target.client, "consumer", &target.path, fetch) {
+                Ok(items) => (items, Ok(())),
+                Err(error) => (Vec::new(), self.handle_queue_error(error)),
+            };
+        self.worker.finish_round(round, target.survives_session_expiry())?;
+        Ok(fetcher.share(items))
+    }
+
+    /// Reports the error of a [`fetch`](Self::fetch). Returns it if it concerns the whole
+    /// queue, so that the consumer backs off.
+    fn handle_queue_error(&self, error: Error) -> Result<()> {
+        // A closed consumer reports only an error that may have lost an item.
+        if !self.worker.is_closed() || error.applied() != Applied::No {
+            self.report(&ConsumerError::Queue { source: error.clone() });
+        }
+        let Some(name) = unreadable_item(&error, self.pool.queue.items_path()) else {
+            return Err(error);
+        };
+        self.pool.failed_items.lock().note_unreadable(name, Instant::now());
+        Ok(())
+    }
+
+    fn consume_all(&mut self, items: Vec<I>) {
+        // The client stays open for this batch, even if the caller drops its last handle.
+        let _client = self.pool.target.client.downgrade().upgrade();
+        for item in items {
+            // A closed consumer lets held items return to the queue. It finishes items that were
+            // already removed, because those would be lost.
+            if self.worker.is_closed() && self.pool.queue.holds_items() {
+                break;
+            }
+            // If the hold was lost during an earlier item, another consumer gets this item.
+            if !self.pool.queue.is_lost(&item) {
+                self.consume(item);
+            }
+        }
+    }
+
+    /// Calls the handler, and settles the item. Records whether the item is still in the queue.
+    fn consume(&mut self, item: I) {
+        let node = self.pool.queue.path_of(&item);
+        let key = self.pool.queue.key_of(&item);
+        let started = Instant::now();
+        let outcome = self.call_handler(&item, &node);
+        let settled = self.pool.queue.settle(item, outcome);
+        if let Err(error) = &settled {
+            self.report(&ConsumerError::Settle { node: node.clone(), source: error.clone() });
+        }
+
+        let Some(key) = key else { return };
+        let mut failed_items = self.pool.failed_items.lock();
+        let (failure, current_node) = match settled {
+            // Another consumer has the item, or the next request waits for a connection anyway.
+            Err(error) if error.is_lost() || error.is_transient() => return,
+            Err(_) => (ItemFailure::Stuck, Some(node)),
+            Ok(current_node) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
+                (ItemFailure::Requeued, current_node)
+            }
+            Ok(_) => return failed_items.note_removed(key),
+        };
+        let now = Instant::now();
+        failed_items.note_failure(key, failure, started, now);
+        if let Some(node) = current_node {
+            failed_items.note_name(path::name(&node), key, now);
+        }
+    }
+
+    /// Calls the handler, and reports its error or panic.
+    fn call_handler(&mut self, item: &I, node: &str) -> HandlerOutcome {
+        let source = match self.worker.run_user_code(|| (self.handler)(item)) {
+            Ok(Ok(())) => return HandlerOutcome::Succeeded,
+            Ok(Err(error)) => error,
+            Err(_) => "the handler panicked".into(),
+        };
+        self.report(&ConsumerError::Handler { node: node.to_owned(), source });
+        HandlerOutcome::Failed(self.pool.mode)
+    }
+
+    fn report(&self, error: &ConsumerError) {
+        if self.worker.run_user_code(|| (self.pool.on_error.lock())(error)).is_err() {
+            let Target { client, path, .. } = &self.pool.target;
+            client_log!(
+                Warn,
+                client.label(),
+                "the error callback of the consumer of {path} panicked"
+            );
+        }
+    }
+}
+
+/// Returns the name of the item below `items_path` that `error` says cannot be read.
+fn unreadable_item<'e>(error: &'e Error, items_path: &str) -> Option<&'e str> {
+    let is_unreadable = matches!(
+        error,
+        Error::Refused { code: Code::NoAuth, .. }
+            | Error::TooLarge { .. }
+            | Error::Recipe { why: RecipeError::Unreadable, .. }
+    );
+    let node = &error.at()?.path;
+    if is_unreadable && path::parent(node) == Some(items_path) {
+        Some(path::name(node))
+    } else {
+        None
+    }
+}

@@ -1,0 +1,125 @@
+//! What a [consumer](super::consumer) needs from its queue, and how a plain queue provides that.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::client::call::Call;
+use crate::error::Result;
+use crate::recipes::common::stop::StopRequest;
+use crate::recipes::common::target::Target;
+use crate::recipes::queue::consumer_error::ErrorMode;
+use crate::recipes::queue::failed_items::{FailedItems, ItemKey};
+use crate::recipes::queue::item::Item;
+use crate::recipes::queue::store::ItemStore;
+use crate::recipes::queue::take::WhenEmpty;
+
+/// The queue from which a consumer gets its items.
+pub(crate) trait ItemSource<I>: Send + Sync {
+    fn target(&self) -> &Target;
+
+    /// Stops keeping the client alive, so that a waiting consumer does not keep it open.
+    fn make_non_owning(&mut self);
+
+    /// Waits for an item, and returns up to `max` items. Held items report `stop` to the handler.
+    fn next_batch(
+        &self,
+        max: usize,
+        stop: &Arc<StopRequest>,
+        failed_items: &Mutex<FailedItems>,
+        call: &Call<'_>,
+    ) -> Result<Vec<I>>;
+
+    /// Returns the path of the item's node.
+    fn path_of(&self, item: &I) -> String;
+
+    /// Whether the items stay in the queue while this consumer has them.
+    fn holds_items(&self) -> bool;
+
+    /// Returns the key by which the item is recognised if it comes again. Returns `None` if the
+    /// item has already left the queue.
+    fn key_of(&self, item: &I) -> Option<ItemKey>;
+
+    /// Returns the path of the items' parent.
+    fn items_path(&self) -> &str;
+
+    /// Whether the hold on the item has been lost.
+    fn is_lost(&self, item: &I) -> bool;
+
+    /// Removes or requeues the item after its handler has returned. Returns the new path of a
+    /// requeued item, if that path is known.
+    fn settle(&self, item: I, outcome: HandlerOutcome) -> Result<Option<String>>;
+}
+
+/// How the handler has ended for one item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HandlerOutcome {
+    Succeeded,
+    /// The handler has returned an error or panicked, and this mode applies.
+    Failed(ErrorMode),
+}
+
+/// The form in which a handler gets an item that was taken out. The deprecated queues have their
+/// own forms.
+pub(crate) trait FromItem {
+    fn from_item(item: Item) -> Self;
+
+    /// Returns the name of the item's node.
+    fn name(&self) -> &str;
+}
+
+impl FromItem for Item {
+    fn from_item(item: Item) -> Self {
+        item
+    }
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+/// A plain queue, whose items are removed before they are processed.
+impl<I: FromItem> ItemSource<I> for ItemStore {
+    fn target(&self) -> &Target {
+        &self.target
+    }
+
+    fn make_non_owning(&mut self) {
+        self.target = self.target.non_owning();
+    }
+
+    fn next_batch(
+        &self,
+        max: usize,
+        _: &Arc<StopRequest>,
+        failed_items: &Mutex<FailedItems>,
+        call: &Call<'_>,
+    ) -> Result<Vec<I>> {
+        let items = self.take_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;
+        Ok(items.into_iter().map(I::from_item).collect())
+    }
+
+    fn path_of(&self, item: &I) -> String {
+        self.target.below(item.name())
+    }
+
+    fn holds_items(&self) -> bool {
+        false
+    }
+
+    fn key_of(&self, _: &I) -> Option<ItemKey> {
+        None
+    }
+
+    fn items_path(&self) -> &str {
+        &self.target.path
+    }
+
+    fn is_lost(&self, _: &I) -> bool {
+        false
+    }
+
+    fn settle(&self, _: I, _: HandlerOutcome) -> Result<Option<String>> {
+        Ok(None)
+    }
+}
