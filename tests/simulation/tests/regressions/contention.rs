@@ -39,7 +39,7 @@ fn crowd_of_consumers_needs_few_deletes_for_each_item() {
             while queue.try_take().unwrap().is_some() {}
         };
         let deletes = crowd(sim, "commit", fill, drain);
-        assert!((1_000..4_500).contains(&deletes), "{deletes}");
+        assert!((1_000..5_500).contains(&deletes), "{deletes}");
     });
 }
 

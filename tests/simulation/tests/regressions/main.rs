@@ -5,6 +5,7 @@ mod caches;
 mod client;
 mod contention;
 mod endless_loops;
+mod fleets;
 mod kept_state;
 mod locks;
 mod members;

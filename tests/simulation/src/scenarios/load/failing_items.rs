@@ -44,11 +44,14 @@ pub fn run(cluster: Cluster) {
     let ledger = Shared::<Ledger>::default();
     let delay = millis(sim.choose(&[0, 5, 20]));
     let consumers = sim.random(1..=3);
-    println!("{consumers} consumers, locking: {is_locking}, {bad_items} bad items");
+    let threads = sim.choose(&[1, 1, 4]);
+    println!(
+        "{consumers} consumers of {threads} threads, locking: {is_locking}, {bad_items} bad items"
+    );
     for number in 0..consumers {
         sim.process(&format!("consumer {number}"), move || {
             let (client, root) = cluster.connect(delay);
-            let _consumer = start_consumer(&client, root, is_locking, ledger);
+            let _consumer = start_consumer(&client, root, is_locking, threads, ledger);
             loop {
                 thread::sleep(secs(10));
                 cluster.check_session(&client);
@@ -92,6 +95,7 @@ fn start_consumer(
     client: &Client,
     root: &str,
     is_locking: bool,
+    threads: usize,
     ledger: Shared<Ledger>,
 ) -> Consumer {
     let path = format!("{root}{ITEMS}");
@@ -105,11 +109,11 @@ fn start_consumer(
     let count_error = move || ledger.lock().reported_errors += 1;
     if is_locking {
         let queue = LockingQueue::with_lock_path(client, &path, &format!("{root}/holds"), KIND);
-        let consumer = queue.unwrap().consumer(move |held| handle(held.data()));
+        let consumer = queue.unwrap().consumer_pool(threads, move |held| handle(held.data()));
         consumer.on_error(move |_| count_error()).start().unwrap()
     } else {
         let queue = Queue::new(client, &path).unwrap().kind(KIND);
-        let consumer = queue.consumer(move |item| handle(&item.data));
+        let consumer = queue.consumer_pool(threads, move |item| handle(&item.data));
         consumer.on_error(move |_| count_error()).start().unwrap()
     }
 }

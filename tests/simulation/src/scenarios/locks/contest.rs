@@ -66,13 +66,16 @@ impl Contest {
         let (world, zk) = (self.world, self.world.zk);
         self.prepare(directories);
         let handles = &*Box::leak(Box::new(handles));
-        let processes = world.processes(world.random(2..=3), move |_| {
+        // In a crowd of single threads, each waiter looks ahead to a rival of another process.
+        let is_crowd = world.chance(0.3);
+        let count = if is_crowd { world.random(4..=6) } else { world.random(2..=3) };
+        let processes = world.processes(count, move |_| {
             // The session outlives this function, so that it hides no node that was left behind.
             let client = Box::leak(Box::new(world.client()));
             let (handles, cancels) = (handles(client), Shared::default());
             thread::scope(|scope| {
                 let threads = if self.is_busy { [1, 3, 4, 5] } else { [1, 1, 2, 3] };
-                for _ in 1..world.choose(&threads) {
+                for _ in 1..if is_crowd { 1 } else { world.choose(&threads) } {
                     scope.spawn(|| self.contend(client, &handles, cancels));
                 }
                 self.contend(client, &handles, cancels);

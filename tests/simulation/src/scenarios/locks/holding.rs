@@ -13,6 +13,7 @@ use zookeeper_blocking::{Error, Loss, RecipeError, Result, Version};
 use super::contest::{Contest, RECOVERY, Turn};
 use super::history;
 use crate::holders::Holders;
+use crate::operator::{Act, Action};
 use crate::world::{Shared, millis, secs};
 
 /// More readers than there ever are. A writer counts as so many.
@@ -81,7 +82,9 @@ impl Record {
     /// Checks a new guard whose node is gone already.
     fn check_was_first(self, hold: &Hold, is_rival: impl Fn(&str) -> bool) {
         let (world, mut before) = (self.contest.world, None);
-        if self.contest.is_restored() {
+        // `Hold`: the delete of a node that an ACL hides can look like one after the hand-over.
+        let is_hidden = |act: &Act| act.action == Action::Acl && act.path == hold.path();
+        if self.contest.is_restored() || world.acts.lock().iter().any(is_hidden) {
             return;
         }
         history::replay(world, |change, entry, tree| {

@@ -19,13 +19,25 @@ use crate::operator::Action;
 use crate::world::{World, millis, secs};
 
 pub const ALL: &[Scenario<'static>] = &[
-    ("queue", &|sim| queue(sim, false, 0)),
-    ("locking-queue", &|sim| queue(sim, true, 0)),
-    ("long-queue", &|sim| queue(sim, sim.chance(0.5), LONG + sim.random(1..=60) as usize)),
+    ("queue", &|sim| queue(sim, false, 0, Users::Mixed)),
+    ("locking-queue", &|sim| queue(sim, true, 0, Users::Mixed)),
+    ("long-queue", &|sim| {
+        queue(sim, sim.chance(0.5), LONG + sim.random(1..=60) as usize, Users::Mixed)
+    }),
+    ("worker-pool", &|sim| queue(sim, true, sim.choose(&[20, 40, LONG + 40]), Users::Workers)),
     ("large-queue", &large_queue),
     ("barrier", &barriers::single),
     ("double-barrier", &barriers::double),
 ];
+
+/// What the processes do with a queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Users {
+    /// Two to four processes make all kinds of calls.
+    Mixed,
+    /// Four to six processes each ask for one item at the same moment, again and again.
+    Workers,
+}
 
 /// Returns how long the chaos lasts, and the longest nap between two calls. So all seeds make about
 /// as many calls: some close together, and some across the recipes' timers.
@@ -45,7 +57,7 @@ fn count(world: World, path: &str) -> usize {
 }
 
 /// The queue begins with `backlog` items. With a backlog, the calls come in bursts.
-fn queue(sim: Sim, is_locking: bool, backlog: usize) {
+fn queue(sim: Sim, is_locking: bool, backlog: usize, users: Users) {
     use QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
     let (world, (duration, pace)) = (World::new(sim), pace(sim));
     let kind = sim.choose(&[Priority, Priority, CuratorPriority, Delay, Id, Simple]);
@@ -59,8 +71,14 @@ fn queue(sim: Sim, is_locking: bool, backlog: usize) {
         User::new(setup, 0).put(backlog, Some(secs(30)));
         *setup.horizon.lock() = None;
     }
-    let processes = world.processes(sim.random(2..=4), move |number| {
+    let process_count = sim.random(2..=4) + if users == Users::Workers { 2 } else { 0 };
+    let processes = world.processes(process_count, move |number| {
         let user = User::new(setup, number);
+        while users == Users::Workers && !world.is_healed() {
+            let period = pace.as_millis() as u64 / 2;
+            thread::sleep(millis(period - sim.now().as_millis() as u64 % period));
+            user.take_one();
+        }
         while !world.is_healed() {
             for _ in 0..if backlog > 0 { sim.random(1..=4) } else { 1 } {
                 user.step();

@@ -252,6 +252,13 @@ impl User {
         }
     }
 
+    /// Takes one item, as a worker of a pool does.
+    pub fn take_one(&self) {
+        self.setup.waiting.lock().insert(self.number);
+        self.take(1, Some(secs(5)));
+        self.setup.waiting.lock().remove(&self.number);
+    }
+
     /// Puts an item for a user that waits for one, or else takes some.
     pub fn help(&self, is_awaited: bool) {
         if is_awaited { self.put(1, None) } else { self.take(5, None) }
@@ -403,9 +410,11 @@ impl User {
             let _ = report.send(());
             if world.chance(0.3) && !world.is_healed() { Err("it fails") } else { Ok(()) }
         };
-        // Until the consumer is closed, one batch may have been taken out and not handled.
-        let running = calls.begin(What::Take { items: Vec::new(), clock: None });
-        let start = calls.all.lock()[running].0;
+        // Until the consumer is closed, each thread may have a batch that it has not handled.
+        let threads = world.choose(&[1, 1, 3]);
+        let begin = |_| calls.begin(What::Take { items: Vec::new(), clock: None });
+        let running: Vec<_> = (0..threads).map(begin).collect();
+        let start = calls.all.lock()[running[0]].0;
         let add = move |outcome, items| {
             let call = calls.begin(What::Take { items, clock: None });
             calls.end(call, outcome, |_| {});
@@ -413,7 +422,7 @@ impl User {
         };
         let closed = match self.handle() {
             Handle::Plain(queue) => {
-                let consumer = queue.consumer(move |item| {
+                let consumer = queue.consumer_pool(threads, move |item| {
                     add(Outcome::Done, vec![setup.receive(item)]);
                     work()
                 });
@@ -426,21 +435,24 @@ impl User {
                 self.run(consumer.batch(batch), &handled, wait)
             }
             Handle::Locking(queue) => {
-                let (mode, last) =
-                    (world.choose(&[ErrorMode::Requeue, ErrorMode::Delete]), Shared::new(0));
-                let consumer = queue.consumer(move |held| {
+                thread_local! {
+                    /// The call that settles this thread's last item.
+                    static LAST_CALL: Cell<usize> = const { Cell::new(0) };
+                }
+                let mode = world.choose(&[ErrorMode::Requeue, ErrorMode::Delete]);
+                let consumer = queue.consumer_pool(threads, move |held| {
                     setup.receive(held.item());
                     setup.check_alone(held);
                     let worked = work();
                     let is_kept = worked.is_err() && mode == ErrorMode::Requeue;
                     let call =
                         setup.begin_finish(held, if is_kept { How::Requeue } else { How::Consume });
-                    *last.lock() = call;
+                    LAST_CALL.set(call);
                     worked
                 });
                 let consumer = consumer.error_mode(mode).on_error(move |error| {
                     if let ConsumerError::Settle { source, .. } = error {
-                        let call = *last.lock();
+                        let call = LAST_CALL.get();
                         calls.end(call, Outcome::of::<()>(&Err(source.clone())), |_| {});
                     }
                 });
@@ -448,7 +460,7 @@ impl User {
             }
         };
         if closed.is_ok() {
-            calls.end(running, Outcome::NotApplied, |_| {});
+            running.into_iter().for_each(|call| calls.end(call, Outcome::NotApplied, |_| {}));
         }
     }
 
