@@ -3,6 +3,7 @@
 
 mod backlog;
 mod driver;
+mod idle;
 mod load;
 mod once;
 pub mod peers;
@@ -25,7 +26,7 @@ use driver::{Driver, Ended};
 use load::Load;
 use peers::Peer;
 use place::Place;
-use rows::{CHILDREN, Cell, FAR, SIZES};
+use rows::{CHILDREN, Cell, SIZES};
 use servers::Servers;
 
 /// The directory of RESULTS.md.
@@ -56,6 +57,8 @@ pub fn run(args: &[&str]) -> Result<()> {
     }
 
     let mut bench = Bench::start(options, &cells, sink)?;
+    let is_full = bench.options.only.is_empty();
+    let idle_caches = if is_full { bench.open_idle_caches(&peers)? } else { vec![] };
     bench.warm_up(&cells, &peers);
     for round in 1..=bench.options.rounds {
         for cell in &cells {
@@ -63,6 +66,7 @@ pub fn run(args: &[&str]) -> Result<()> {
             bench.row(cell, &peers, round)?;
         }
     }
+    bench.record_idle_caches(idle_caches)?;
     let mut sink = bench.end();
     sink.fact(record::OTHER_CPUS, &format!("{:.2}", load.cpus()?))?;
     sink.fact("duration", &format!("{} s", start.elapsed().as_secs()))?;
@@ -216,7 +220,9 @@ impl Bench {
     /// Runs each rate once without recording it, so that the JVMs of servers and clients compile
     /// its code.
     fn warm_up(&mut self, cells: &[Cell], peers: &[Peer]) {
-        for cell in cells.iter().filter(|cell| cell.is_rate() && cell.server != FAR) {
+        // These rows mostly wait, and run the code of other rows.
+        let is_slow = |cell: &Cell| rows::delay_ms(cell.server).is_some() || cell.is_pool();
+        for cell in cells.iter().filter(|cell| cell.is_rate() && !is_slow(cell)) {
             eprintln!("warm-up: {cell}");
             for peer in peers.iter().filter(|peer| cell.is_for(peer.name)) {
                 let factor = match peer.name {

@@ -52,6 +52,11 @@ impl Job {
         })
     }
 
+    /// For the work "pool-N": the N milliseconds that a worker needs for each item.
+    pub fn item_time(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.work.strip_prefix("pool-")?.parse().ok()?))
+    }
+
     /// For the work "pipe-mix-N": N, if each Nth request is a set and the others are gets.
     pub fn mix(&self) -> Option<usize> {
         self.work.strip_prefix("pipe-mix-")?.parse().ok()

@@ -26,6 +26,7 @@ WORK    sync-get | sync-set | sync-list: N threads, each waits for its answer
         lock | lock-sessions: N threads of one client, or N sessions, want one lock (real server)
         add: N threads add to one counter (real server)
         take | hold: N sessions empty a Queue, or a LockingQueue, that `zk-bench compare` fills
+        pool-MS: as hold, but each item takes MS milliseconds
         growth-FAMILY: once, a job of size N, see src/ours/families.rs (real server)
         pipe-mix-N: pipe-get, where every Nth request is a set
         connect | inflight | watched | rearm | make | get-many | walk | delete | cache | members |

@@ -100,12 +100,22 @@ pub fn measure(
     length: Duration,
     work: impl Fn(Tally<'_>) -> Result<()> + Sync,
 ) -> Result<String> {
+    measure_after(warm_up(threads), threads, length, work)
+}
+
+/// Like [`measure`], with this time for the warm-up.
+pub fn measure_after(
+    warm_up: Duration,
+    threads: usize,
+    length: Duration,
+    work: impl Fn(Tally<'_>) -> Result<()> + Sync,
+) -> Result<String> {
     let meter = &Meter::new(threads);
     let work = &work;
     thread::scope(|scope| {
         let workers: Vec<_> =
             (0..threads).map(|i| scope.spawn(move || work(meter.tally(i)))).collect();
-        thread::sleep(warm_up(threads));
+        thread::sleep(warm_up);
         let before = meter.begin()?;
         thread::sleep(length);
         let after = meter.end()?;

@@ -92,6 +92,7 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
         "lock" | "lock-sessions" => recipes::lock(job, zk),
         "add" => recipes::add(job, zk),
         "take" | "hold" => recipes::take(job),
+        _ if job.item_time().is_some() => recipes::pool(job),
         _ => match job.mix() {
             Some(every) if !batch => mix(job, zk, every, &path, data),
             _ => return Ok(None),

@@ -158,6 +158,7 @@ public class Curator {
         @Override
         public void consumeMessage(Long number) throws Exception {
             first.countDown();
+            if (Driver.itemMs() > 0) Thread.sleep(Driver.itemMs());
             boolean goesOn = worker.did();
             if (goesOn || !locking) worker.got.add(number);
             if (goesOn) return;
@@ -232,7 +233,7 @@ public class Curator {
             case "cache" -> cache(connect());
             case "lock", "lock-sessions" -> lock(connect());
             case "add" -> add(connect());
-            case "take", "hold" -> take(Driver.work.equals("hold"));
+            case "take", "hold", "pool-300", "pool-1000" -> take(!Driver.work.equals("take"));
             case "members", "registrations", "caches" -> keep(connect());
             default -> Runtime.getRuntime().halt(Driver.NO_SUCH_CALL);
         }

@@ -338,10 +338,17 @@ public class Driver {
         return new long[] {System.nanoTime(), calls, os.getProcessCpuTime(), switches};
     }
 
+    static final int POOL_WARM_UP_MS = 2000;
+
+    /** For the work "pool-N": the N milliseconds that a worker needs for each item. Otherwise 0. */
+    static int itemMs() {
+        return work.startsWith("pool-") ? Integer.parseInt(work.substring("pool-".length())) : 0;
+    }
+
     /** Measures what the workers do, and waits until they have ended. */
     static String figures(Worker[] workers, Thread[] threads) throws Exception {
         for (Thread thread : threads) thread.start();
-        Thread.sleep(WARM_UP_MS + workers.length);
+        Thread.sleep(itemMs() > 0 ? POOL_WARM_UP_MS : WARM_UP_MS + workers.length);
         long[] before = reading(workers);
         stage = MEASURING;
         double seconds = Double.parseDouble(length.substring(0, length.length() - 1));

@@ -22,6 +22,7 @@ NO_SUCH_CALL = 64
 WARMING_UP, MEASURING, OVER = range(3)
 # The first thousand calls of a window take so long.
 WARM_UP = 0.5
+POOL_WARM_UP = 2
 NODE = "/zk-bench-100"
 TREE = "/zk-bench-tree"
 MANY = "/zk-bench-many"
@@ -157,6 +158,16 @@ def add(worker: Worker) -> None:
         counter += 1
         check(counter.post_value, counter.pre_value + 1)
         worker.got.append(counter.pre_value)
+        if not worker.did():
+            return
+
+
+def pool(worker: Worker) -> None:
+    queue = connect().LockingQueue(f"/zk-bench-{work}-{size}")
+    while True:
+        worker.got.append(int(queue.get()))
+        time.sleep(int(work.removeprefix("pool-")) / 1000)
+        check(queue.consume(), True)
         if not worker.did():
             return
 
@@ -340,6 +351,8 @@ files = {"ca": "ca.crt", "certfile": "client.crt", "keyfile": "client.key"}
 tls = {name: f"{certificates}/{file}" for name, file in files.items() if certificates}
 zk = connect()
 recipes = {"lock": lock, "lock-sessions": lock, "add": add, "take": take, "hold": take}
+if work.startswith("pool-"):
+    recipes[work] = pool
 run = {"watch": watch, **recipes}.get(work)
 run = run or (sync if work.startswith("sync-") else pipe if work.startswith("pipe-") else None)
 if run is None:
@@ -362,7 +375,7 @@ for thread in threads:
 while run is take and not first_takes:
     time.sleep(0.01)
 # Each contender lists all others before the lock begins to move steadily.
-time.sleep(WARM_UP + (0.004 * n if run is lock else 0))
+time.sleep(POOL_WARM_UP if run is pool else WARM_UP + (0.004 * n if run is lock else 0))
 stage = MEASURING
 before = reading()
 time.sleep(float(length[:-1]))
@@ -379,7 +392,7 @@ if times:
 if first_takes:
     line += f" first_ms {first_takes[0] * 1e3:.2f}"
 say(line)
-if run in (add, take):
+if run in (add, take, pool):
     say("got " + " ".join(",".join(map(str, worker.got)) for worker in workers))
 while go():
     pass

@@ -26,7 +26,7 @@ impl Backlog {
     /// Makes an empty queue, in Curator's format or in that of Kazoo and this crate.
     pub(super) fn new(zk: &Client, cell: &Cell, is_curators: bool) -> Result<Self> {
         let path = queue(cell.work, cell.size) + if is_curators { "-curator" } else { "" };
-        let items = if cell.work == "hold" { format!("{path}/entries") } else { path.clone() };
+        let items = if cell.work != "take" { format!("{path}/entries") } else { path.clone() };
         zk.delete_recursive(&path)?;
         zk.ensure_path(&items)?;
         let zk = zk.clone();

@@ -20,6 +20,7 @@ impl Bench {
     pub(super) fn rate(&mut self, cell: &Cell, peer: &Peer, seconds: f64) -> Result<String> {
         match cell.work {
             "take" | "hold" => self.queue(cell, peer, seconds),
+            _ if cell.is_pool() => self.queue(cell, peer, seconds),
             "add" => self.counter(cell, peer, seconds),
             "lock" | "lock-sessions" => {
                 // The nodes of a killed client would stay until its sessions expire.
@@ -67,7 +68,12 @@ impl Bench {
     fn queue(&mut self, cell: &Cell, peer: &Peer, seconds: f64) -> Result<String> {
         // Consumers that compete back off for up to a second, and what they have missed costs
         // requests only after that.
-        let seconds = if cell.n > 1 { 4.0 * seconds } else { seconds };
+        // A pool's workers need several items each.
+        let seconds = match cell.n {
+            _ if cell.is_pool() => 6.0 * seconds,
+            1 => seconds,
+            _ => 4.0 * seconds,
+        };
         let is_curators = peer.name == "curator";
         let key = (servers::host(cell.server), cell.work, cell.size, is_curators);
         // After a failure the queue's content is unknown, so the backlog is not put back.

@@ -27,8 +27,11 @@ pub const NULL: &str = "null";
 pub const REAL: &str = "real";
 /// Syncs its log to the disk before each reply to a write.
 pub const FSYNC: &str = "fsync";
-/// [`REAL`] behind a proxy that delays the replies.
-pub const FAR: &str = "far";
+/// [`REAL`] behind proxies that delay the replies.
+const NEAR: &str = "1ms";
+const FAR: &str = "10ms";
+/// The names of these proxies, and their delays in milliseconds.
+pub const DISTANCES: [(&str, u64); 2] = [(NEAR, 1), (FAR, 10)];
 /// Plain connections and TLS connections to one server.
 pub const PLAIN: &str = "tls-off";
 pub const TLS: &str = "tls-on";
@@ -45,6 +48,9 @@ const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
 const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
 const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
 const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
+const FAR_LOCK: Cell = Cell { server: FAR, ..LOCK };
+const POOL: Cell = cell(FAR, "pool-300", 32, 1_000);
+const LARGE_POOL: Cell = cell(FAR, "pool-1000", 100, 1_000);
 
 /// The first table of RESULTS.md.
 pub const MAIN: [Cell; 11] = [
@@ -62,18 +68,28 @@ pub const MAIN: [Cell; 11] = [
 ];
 
 /// The table of the slower servers.
-pub const SLOWER: [Cell; 4] = [
+pub const SLOWER: [Cell; 11] = [
     Cell { server: FSYNC, ..SHARED_WRITE },
     Cell { server: FSYNC, ..LOCK },
-    Cell { server: FAR, ..SHARED_READ },
-    Cell { server: FAR, ..LOCK },
+    Cell { server: FSYNC, ..POOL },
+    Cell { server: FSYNC, ..LARGE_POOL },
+    Cell { server: NEAR, ..SHARED_READ },
+    Cell { server: NEAR, ..LOCK },
+    Cell { server: NEAR, ..POOL },
+    Cell { server: NEAR, ..LARGE_POOL },
+    FAR_LOCK,
+    POOL,
+    LARGE_POOL,
 ];
+
+/// A cache whose nodes do not change. It stays open during all rounds of the other rows.
+pub const IDLE_CACHE: Cell = cell(REAL, "cache", 2_000, 1_000);
 
 pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
 
 /// The table of the project's README.
-pub const README: [Cell; 7] =
-    [READ, SHARED_READ, PIPELINED_READ, WRITE, SHARED_WRITE, LOCK, SHARED_LOCK];
+pub const README: [Cell; 8] =
+    [READ, SHARED_READ, PIPELINED_READ, WRITE, SHARED_WRITE, LOCK, FAR_LOCK, SHARED_LOCK];
 
 /// The panels of the plot, line by line.
 pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARED_LOCK];
@@ -92,7 +108,7 @@ pub fn all() -> Vec<Cell> {
             cells.extend(servers.iter().map(|server| cell(server, work, n, size)));
         }
     };
-    let all = [NULL, REAL, FSYNC, FAR];
+    let all = [NULL, REAL, FSYNC, NEAR, FAR];
     add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
     add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
     add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
@@ -107,12 +123,14 @@ pub fn all() -> Vec<Cell> {
     add(&[PLAIN, TLS], "sync-get", &[(1, 100)]);
     add(&[PLAIN, TLS], "pipe-get", &[(256, 100), (4, big)]);
 
-    let real = [REAL, FSYNC, FAR];
+    let real = [REAL, FSYNC, NEAR, FAR];
     add(&real, "lock", &[(1, 0), (64, 0), (500, 0)]);
     add(&real, "lock-sessions", &[(8, 0)]);
     add(&real, "add", &[(1, 0), (64, 0)]);
     add(&real, "take", &[(1, 2_000), (1, 20_000), (1, 200_000), (16, 2_000), (16, 20_000)]);
     add(&real, "hold", &[(1, 2_000), (1, 20_000), (16, 2_000), (16, 20_000)]);
+    add(&real, POOL.work, &[(POOL.n, POOL.size)]);
+    add(&real, LARGE_POOL.work, &[(LARGE_POOL.n, LARGE_POOL.size)]);
 
     add(&[NULL, REAL], "connect", &[(1, 100)]);
     add(&[NULL], "inflight", &[(100_000, 100)]);
@@ -143,6 +161,11 @@ pub fn warm_up() -> [Cell; 5] {
     [SHARED_READ, cell(REAL, "pipe-set", 100, 100), cell(REAL, "pipe-create", 100, 100), LOCK, READ]
 }
 
+/// Returns the delay of the proxy with this name, in milliseconds.
+pub fn delay_ms(server: &str) -> Option<u64> {
+    DISTANCES.into_iter().find(|(name, _)| *name == server).map(|(_, delay)| delay)
+}
+
 const fn cell(server: &'static str, work: &'static str, n: usize, size: usize) -> Cell {
     Cell { server, work, n, size }
 }
@@ -168,7 +191,11 @@ impl Cell {
     }
 
     fn is_recipe(&self) -> bool {
-        matches!(self.work, "lock" | "lock-sessions" | "add" | "take" | "hold")
+        matches!(self.work, "lock" | "lock-sessions" | "add" | "take" | "hold") || self.is_pool()
+    }
+
+    pub(super) fn is_pool(&self) -> bool {
+        self.work.starts_with("pool-")
     }
 
     /// Returns the repeated work that a client does in this row. A client without a call for many
@@ -194,6 +221,7 @@ impl Cell {
             // They need seconds for the first takes of many consumers from a long queue.
             "take" | "hold" => is_curator_or_kazoo && self.n * self.size <= 200_000,
             "cache" | "caches" | "members" => is_curator_or_kazoo,
+            _ if self.is_pool() => is_curator_or_kazoo,
             "registrations" => peer == "curator",
             _ if self.is_recipe() => {
                 is_curator_or_kazoo || matches!(peer, "kezhuw-mt" | "kezhuw-ct")
@@ -225,12 +253,14 @@ impl Cell {
             ("add", _) => format!("counter, {callers}"),
             ("take", 1) => format!("queue of {backlog}, one consumer"),
             ("hold", 2..) => format!("locking queue of {backlog}, {n} separate clients"),
+            ("pool-300", _) => format!("{n} workers, jobs of 0.3 s"),
+            ("pool-1000", _) => format!("{n} workers, jobs of 1 s"),
             _ => return self.to_string(),
         };
-        match self.server {
-            FSYNC => format!("fsync: {work}"),
-            FAR => format!("2 ms away: {work}"),
-            _ => work,
+        match delay_ms(self.server) {
+            Some(delay) => format!("{delay} ms away: {work}"),
+            None if self.server == FSYNC => format!("fsync: {work}"),
+            None => work,
         }
     }
 }

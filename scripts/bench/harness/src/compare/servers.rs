@@ -14,13 +14,13 @@ use zk_bench::proxy::Proxy;
 
 use super::driver::Driver;
 use super::place::Place;
-use super::rows::{Cell, FAR, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS};
+use super::rows::{Cell, DISTANCES, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS, delay_ms};
 
 pub(super) struct Servers {
     pub(super) null: Driver,
     null_address: String,
-    /// Leads to [`REAL`], with a round trip that is 2 ms longer.
-    far: Option<Proxy>,
+    /// The proxies of [`DISTANCES`], by their names.
+    far: BTreeMap<&'static str, Proxy>,
     /// By their [`host`] names.
     pub(super) real: BTreeMap<&'static str, Real>,
 }
@@ -37,16 +37,20 @@ impl Servers {
                 real.insert(name, Real::start(name)?);
             }
         }
-        let delay = Duration::from_millis(2);
-        let far = real.get(REAL).map(|real| Proxy::start(&real.address, delay)).transpose()?;
+        let mut far = BTreeMap::new();
+        if let Some(real) = real.get(REAL) {
+            for (name, delay_ms) in DISTANCES {
+                far.insert(name, Proxy::start(&real.address, Duration::from_millis(delay_ms))?);
+            }
+        }
         Ok(Self { null, null_address, far, real })
     }
 
     pub(super) fn address(&self, server: &'static str) -> Result<&str> {
-        Ok(match server {
-            NULL => &self.null_address,
-            FAR => &self.far.as_ref().ok_or("there is no proxy")?.address,
-            _ => &self.real.get(host(server)).ok_or("there is no real server")?.address,
+        Ok(match self.far.get(server) {
+            Some(proxy) => &proxy.address,
+            None if server == NULL => &self.null_address,
+            None => &self.real.get(host(server)).ok_or("there is no real server")?.address,
         })
     }
 
@@ -59,7 +63,8 @@ impl Servers {
 /// Returns the name of the server that has the nodes of a cell with this server.
 pub(super) fn host(server: &'static str) -> &'static str {
     match server {
-        FAR | GROWTH => REAL,
+        GROWTH => REAL,
+        _ if delay_ms(server).is_some() => REAL,
         PLAIN => TLS,
         _ => server,
     }

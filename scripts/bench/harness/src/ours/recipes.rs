@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Mutex;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::discovery::ServiceInstance;
@@ -11,7 +11,7 @@ use zookeeper_blocking::recipes::{Cache, Counter, Discovery, Lock, LockingQueue,
 
 use super::{connect, same};
 use crate::checks::{self, Exclusion};
-use crate::measure::measure;
+use crate::measure::{measure_after, warm_up};
 use crate::wire::{COUNTER, LOCK, MANY, SERVICE, queue};
 use crate::{Job, Result, cue};
 
@@ -65,6 +65,28 @@ pub(super) fn take(job: &Job) -> Result<String> {
     Ok(format!("{figures} first_ms {first:.2}\n{got}"))
 }
 
+/// The workers of a pool begin together, and need a few items to spread out.
+const POOL_WARM_UP: Duration = Duration::from_secs(2);
+
+/// `n` sessions each hold an item of a locking queue for a fixed time, and then consume it.
+pub(super) fn pool(job: &Job) -> Result<String> {
+    let path = queue(&job.work, job.size);
+    let open = || connect(job).and_then(|zk| Ok(LockingQueue::new(&zk, &path)?));
+    let workers = thread::scope(|scope| {
+        let opening: Vec<_> = (0..job.n).map(|_| scope.spawn(open)).collect();
+        let opened = opening.into_iter().map(|it| it.join().map_err(|_| "a worker panicked")?);
+        opened.map(|queue| Ok((queue?, vec![]))).collect::<Result<_>>()
+    })?;
+    let (figures, got) = each(job, workers, |queue| {
+        let held = queue.get()?;
+        let number = number(held.data());
+        thread::sleep(job.item_time().unwrap_or_default());
+        held.consume()?;
+        number.map(Some)
+    })?;
+    Ok(format!("{figures}\n{got}"))
+}
+
 /// `n` threads of one client add 1, each with a handle of its own.
 pub(super) fn add(job: &Job, zk: &Client) -> Result<String> {
     let adders = (0..job.n).map(|_| Ok((Counter::<i64>::new(zk, COUNTER)?, vec![])));
@@ -101,7 +123,8 @@ fn each<H: Send>(
     call: impl Fn(&H) -> Result<Option<u64>> + Sync,
 ) -> Result<(String, String)> {
     let (idle, done) = (Mutex::new(workers), Mutex::new(vec![]));
-    let figures = measure(job.n, job.length, |tally| {
+    let warm_up = if job.item_time().is_some() { POOL_WARM_UP } else { warm_up(job.n) };
+    let figures = measure_after(warm_up, job.n, job.length, |tally| {
         let (handle, mut got) = idle.lock().map_err(|_| "poisoned")?.pop().ok_or("no handle")?;
         loop {
             let start = Instant::now();

@@ -3,7 +3,7 @@
 use super::comparison::{VERDICT_RULE, best, figure, missing, standing};
 use super::{rounded, table};
 use crate::compare::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
-use crate::compare::rows::{CONNECT, Cell, MAIN, README, SLOWER};
+use crate::compare::rows::{CONNECT, Cell, IDLE_CACHE, MAIN, README, SLOWER};
 use crate::record::{self, Run, Spread};
 
 pub(super) fn results(run: &Run) -> String {
@@ -15,6 +15,7 @@ pub(super) fn results(run: &Run) -> String {
     let cpu = by_library(run, &MAIN, "cpu_us_per_call", median);
     let latency = by_library(run, &calls, "p99_us", |p99| rounded(p99.median / 1e3));
     let start = start(run);
+    let idle = idle_cache(run);
     let range = |rate: Spread| format!("{}–{}", rounded(rate.min), rounded(rate.max));
     let ranges = by_library(run, &[&MAIN[..], &SLOWER].concat(), "rate", range);
     let facts: String = run.facts.iter().map(|(name, it)| format!("- {name}: {it}\n")).collect();
@@ -45,9 +46,16 @@ Operations per second, at commit `{commit}`.
 ## With fsync, and over a distance
 
 Operations per second, if the server syncs its log before it replies, as in production, or if a proxy
-delays each reply by 2 ms.
+delays each reply. Each worker has a session of its own, and holds an item of a locking queue for the
+time of a job. So 32 workers can do at most 107 jobs per second, and 100 workers 100.
 
 {slower}
+## An idle cache
+
+The average over the whole run, while the other rows write to the server. This crate compares its nodes
+with the server to find changes that an ACL has hidden; `ClientBuilder::reread_budget` sets that rate.
+
+{idle}
 ## CPU time
 
 Microseconds per operation, in all threads of the client's process.
@@ -118,6 +126,16 @@ fn start(run: &Run) -> String {
         row(run, &CONNECT, "threads then".into(), "threads", |threads| threads.median.to_string()),
     ];
     table(&head(), rows)
+}
+
+fn idle_cache(run: &Run) -> String {
+    let shown = LIBRARIES.map(|library| {
+        let bytes = |peer: &&str| run.spread(&IDLE_CACHE, peer, "idle_bytes");
+        let bytes = library.peers.iter().find_map(bytes);
+        bytes.map_or_else(|| missing(&IDLE_CACHE, &[library]), median)
+    });
+    let title = "2,000 nodes of 1 kB: bytes received per second".to_owned();
+    table(&head(), [[title].into_iter().chain(shown).collect()])
 }
 
 fn by_library(run: &Run, cells: &[Cell], name: &str, show: fn(Spread) -> String) -> String {
