@@ -233,7 +233,7 @@ fn lock_reports_how_long_it_was_awaited_and_held() {
     let _held = rival.acquire().unwrap();
     thread::scope(|scope| {
         scope.spawn(|| lock.acquire().unwrap_err());
-        eventually("it watches", patience(), || zk.watch_count() == 1);
+        eventually("it watches", patience(), || zk.watch_count() == 2);
         lock.cancel();
     });
     assert_eq!(events.expect("lock /l", &[NotAcquired])[0].0, None);

@@ -188,7 +188,7 @@ fn lock_costs_one_round_trip_and_its_release_one() {
         let released = proxy.counts();
         assert_eq!((acquired.round_trips, released.round_trips), (1, 2), "{released:?}");
         assert_eq!((acquired.to_server.requests(), released.to_server.requests()), (2, 3));
-        // Contended: one more, for the watch; then one look after the wake-up.
+        // Contended: one more, for the watches and the listing; none after the wake-up.
         let other = env.lock().acquire().expect("free");
         proxy.reset_counts();
         let waiting = wait_for(&lock);
@@ -197,7 +197,7 @@ fn lock_costs_one_round_trip_and_its_release_one() {
         });
         other.release().expect("held");
         let guard = waiting.join().expect("no panic");
-        assert_eq!(proxy.counts().round_trips, 3, "{:?}", proxy.counts());
+        assert_eq!(proxy.counts().round_trips, 2, "{:?}", proxy.counts());
         drop(guard);
     });
 }

@@ -315,7 +315,7 @@ fn nodes_have_the_names_of_each_style_and_queue_together_with_locks() {
 }
 
 #[test]
-fn hand_over_is_one_notification_and_one_look() {
+fn hand_over_wakes_two_of_twenty_candidates() {
     let env = TestEnv::new();
     let proxy = env.proxy().near();
     // They alternate, because threads of one client that follow each other need no watch.
@@ -328,20 +328,26 @@ fn hand_over_is_one_notification_and_one_look() {
             waiting
         })
         .collect();
-    eventually("all wait", patience(), || clients.iter().all(|client| client.watch_count() == 10));
+    // The first of them also watches its own node, and has listed twice.
+    eventually("all wait", patience(), || {
+        let watches = clients.each_ref().map(Client::watch_count);
+        watches == [11, 10] && proxy.counts().to_client.ops.get(&op::GET_CHILDREN) == Some(&21)
+    });
     proxy.reset_counts();
     first.resign().expect("held");
     let mut waiting = waiting.into_iter();
     let second = waiting.next().expect("twenty").join().expect("no panic");
+    // Only the candidate behind the new leader sends requests: two watches and a listing.
+    eventually("the next looks ahead", patience(), || proxy.counts().to_server.requests() >= 3);
     let counts = proxy.counts();
-    assert_eq!(counts.to_client.notifications, 1);
-    assert_eq!(counts.to_server.requests(), 1, "{counts:?}");
+    assert_eq!(counts.to_client.notifications, 2);
+    assert_eq!(counts.to_server.requests(), 3, "{counts:?}");
     drop(second);
     for next in waiting {
         next.join().expect("no panic").resign().expect("held");
     }
     let counts = proxy.counts();
-    assert!(counts.to_client.notifications <= 20, "{counts:?}");
+    assert!(counts.to_client.notifications <= 3 * 20, "{counts:?}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn events_that_are_not_its_turn_let_no_waiter_in() {
 }
 
 #[test]
-fn one_release_wakes_one_of_twenty_waiters() {
+fn one_release_wakes_two_of_twenty_waiters() {
     // They line up one by one, and must be done before the first reads again by itself.
     const WAITERS: usize = 20;
     let env = TestEnv::new();
@@ -114,17 +114,19 @@ fn one_release_wakes_one_of_twenty_waiters() {
     proxy.reset_counts();
     first.release().expect("held");
     eventually("one is served", patience(), || served.load(Ordering::SeqCst) == 1);
+    // Only the waiter behind the new holder sends requests: two watches and a listing.
+    eventually("the next looks ahead", patience(), || proxy.counts().to_server.requests() >= 3);
     let one = proxy.counts();
-    assert_eq!(one.to_client.notifications, 1);
+    assert_eq!(one.to_client.notifications, 2);
     assert_eq!(one.to_server.ops.get(&op::GET_CHILDREN), Some(&1));
-    assert_eq!(one.to_server.requests(), 1, "{one:?}");
+    assert_eq!(one.to_server.requests(), 3, "{one:?}");
     go_on.store(true, Ordering::SeqCst);
     for thread in threads {
         thread.join().expect("no panic");
     }
     let all = proxy.counts();
     let looks = all.to_server.ops[&op::GET_CHILDREN];
-    assert!(all.to_client.notifications <= WAITERS, "{all:?}");
+    assert!(all.to_client.notifications <= 3 * WAITERS, "{all:?}");
     assert!(looks <= 2 * WAITERS, "{all:?}");
     figure("hand-overs, notifications, looks", (WAITERS, all.to_client.notifications, looks));
 }

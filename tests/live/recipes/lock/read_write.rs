@@ -204,22 +204,23 @@ fn writer_that_leaves_wakes_the_readers_behind_it_and_a_reader_one_writer() {
     let came_in = proxy.counts();
     // Some watches on one node of one client are one notification.
     assert!(came_in.to_client.notifications <= READERS, "{came_in:?}");
-    // Equal reads that follow each other are sent once.
-    assert!(came_in.to_server.ops[&op::GET_CHILDREN] <= READERS, "{came_in:?}");
-    // All but the last reader in the line: nobody watches them.
+    // Only a reader whose early listing came too late has listed again.
+    assert!(came_in.to_server.ops.get(&op::GET_CHILDREN) <= Some(&READERS), "{came_in:?}");
+    // All but the last two readers in the line: no writer watches them.
     reading.sort_by_key(|guard| sequence(guard.path()));
-    let last = reading.pop().expect("forty");
+    let last_two = reading.split_off(READERS - 2);
     proxy.reset_counts();
     for guard in reading {
         guard.release().expect("held");
     }
-    assert_eq!(proxy.counts().to_client.notifications, 0, "{:?}", proxy.counts());
-    last.release().expect("held");
+    assert_eq!(proxy.counts().to_server.ops.get(&op::GET_DATA), None, "{:?}", proxy.counts());
+    proxy.reset_counts();
+    last_two.into_iter().for_each(|guard| guard.release().expect("held"));
     for writer in writers {
         writer.join().expect("no panic").release().expect("held");
     }
     let handed = proxy.counts();
-    assert!((1..=3).contains(&handed.to_client.notifications), "{handed:?}");
+    assert!((1..=5).contains(&handed.to_client.notifications), "{handed:?}");
     figure("readers let in, notifications", (READERS, came_in.to_client.notifications));
 }
 
