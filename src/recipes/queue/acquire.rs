@@ -81,6 +81,13 @@ enum HoldOutcome {
     NoToken(Box<FreeItem>),
 }
 
+/// The outcome of one round trip of holds.
+struct Attempt {
+    held: Vec<HeldItem>,
+    /// Whether some of the tried items may still be free. They come before all untried items.
+    has_left_items: bool,
+}
+
 /// What a hold's transaction needs besides its item.
 #[derive(Clone, Copy)]
 struct HoldGuards<'a> {
@@ -176,19 +183,20 @@ impl HoldAcquirer<'_> {
             }
 
             let started = Instant::now();
-            let new_holds = if free_items.len() > wanted {
+            let attempt = if free_items.len() > wanted {
                 self.hold_first(free_items, &batch.directory_check, reader)?
             } else {
-                self.hold_all(free_items, &batch.directory_check)?
+                let held = self.hold_all(free_items, &batch.directory_check)?;
+                Attempt { held, has_left_items: false }
             };
             reader.cache.contention.note_attempt(started.elapsed());
             // A hold may have been lost during the wait for the reply.
-            for item in new_holds.into_iter().filter(HeldItem::is_held) {
+            for item in attempt.held.into_iter().filter(HeldItem::is_held) {
                 reader.cache.held_names.insert(item.entry.name.clone());
                 reader.cache.contention.note_success();
                 held.push(item);
             }
-            if !held.is_empty() {
+            if !held.is_empty() || attempt.has_left_items {
                 return Ok(end);
             }
             self.call.check()?;
@@ -223,7 +231,7 @@ impl HoldAcquirer<'_> {
         free_items: Vec<FreeItem>,
         directory_check: &Transaction<'static>,
         reader: &mut QueueReader<'_>,
-    ) -> Result<Vec<HeldItem>> {
+    ) -> Result<Attempt> {
         let extra_tries = free_items.len().saturating_sub(1);
         let mut token = ClaimToken::submit(self.holds, self.session, self.call)?;
         let guards = HoldGuards { directory_check, token: Some(&token) };
@@ -245,14 +253,16 @@ impl HoldAcquirer<'_> {
         } else {
             reader.cache.contention.note_failed_tries(extra_tries);
         }
-        let Some(first) = passed_over else { return Ok(Vec::from_iter(held)) };
+        let Some(first) = passed_over else {
+            return Ok(Attempt { has_left_items: held.is_some(), held: Vec::from_iter(held) });
+        };
         if let Some(mut later) = held {
             match later.delete_hold(self.call) {
                 Err(error) if error.recipe() != Some(&RecipeError::NotHeld) => return Err(error),
                 _ => {}
             }
         }
-        self.hold_all(vec![first], directory_check)
+        Ok(Attempt { held: self.hold_all(vec![first], directory_check)?, has_left_items: true })
     }
 
     /// Returns the first item in `node`. Curator can put a node without any item; this deletes such

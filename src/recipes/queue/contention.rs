@@ -34,10 +34,15 @@ pub(super) struct Contention {
 
 impl Contention {
     /// Records that a call begins. A consumer that has been idle for longer than its backoff starts
-    /// without one.
+    /// without one. After a long job it also starts without a debt, because such consumers are
+    /// rarely many at once.
     pub(super) fn begin_call(&mut self) {
-        if self.last_success.take().is_none_or(|at| at.elapsed() > self.backoff) {
+        let idle_time = self.last_success.take().map(|at| at.elapsed());
+        if idle_time.is_none_or(|idle| idle > self.backoff) {
             self.reset_backoff();
+        }
+        if idle_time.zip(self.shortest_attempt).is_some_and(|(idle, it)| idle / LONG_JOB > it) {
+            self.try_debt = 0;
         }
     }
 
@@ -146,7 +151,10 @@ const MAX_EXTRA_TRIES: usize = 4;
 const EXTRA_TRIES_PER_ITEM: usize = 2;
 
 /// How many such tries a consumer may make before its items have paid for them.
-const MAX_TRY_DEBT: usize = 2 * MAX_EXTRA_TRIES;
+const MAX_TRY_DEBT: usize = 3 * MAX_EXTRA_TRIES;
+
+/// A job is long if it takes as long as this many attempts.
+const LONG_JOB: u32 = 16;
 
 /// From this round trip on, waiting costs a consumer more than the refused writes cost the server.
 const MIN_FAR_ATTEMPT: Duration = Duration::from_millis(1);
@@ -189,6 +197,6 @@ mod tests {
             contention.note_failed_tries(items - 1);
             items
         };
-        assert_eq!([false, false, false, true, true].map(&mut attempt), [5, 5, 1, 3, 3]);
+        assert_eq!([false, false, false, false, true, true].map(&mut attempt), [5, 5, 5, 1, 3, 3]);
     }
 }

@@ -64,7 +64,7 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// list of items, so its later gets cost two. The first `get` from a new queue costs one more.
 ///
 /// If a round trip takes 1 ms or more, a `get` that has met rivals tries up to five items in one round
-/// trip, and holds the first free one. That costs the servers up to six more refused writes per
+/// trip, and holds the first free one. That costs the servers a few more refused writes per
 /// item, and a short-lived ephemeral node among the holds, whose name ends with `__claim__`. In return, many
 /// workers can get several items per round trip.
 #[derive(Clone)]

@@ -133,7 +133,7 @@ impl<'a> QueueReader<'a> {
     }
 
     /// Stops skipping the failed items whose backoff has ended by now.
-    pub(super) fn update_skipped(&mut self) {
+    pub(super) fn update_skipped(&self) {
         if let Some(failed_items) = self.failed_items {
             failed_items.lock().begin_search(Instant::now());
         }

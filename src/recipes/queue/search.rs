@@ -69,7 +69,7 @@ impl QueueReader<'_> {
 
     /// Removes the failed items from `batch` that the call must skip. Another consumer has requeued
     /// these items, so only their content shows which items they are.
-    fn remove_skipped(&mut self, batch: &mut ItemBatch) {
+    fn remove_skipped(&self, batch: &mut ItemBatch) {
         let Some(mut failed_items) = self.failed_items.map(Mutex::lock).filter(|it| !it.is_empty())
         else {
             return;

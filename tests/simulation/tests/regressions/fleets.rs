@@ -7,8 +7,8 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::{Cache, Lock, LockingQueue, Queue, WriteLock};
-use zookeeper_blocking::testing::{Change, Direction, Ensemble};
-use zookeeper_blocking::{Acl, Client, Error, Permissions, Version, op};
+use zookeeper_blocking::testing::{Change, Direction, Ensemble, Fault, Operation, Trigger};
+use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, Version, op};
 use zookeeper_sim::{Sim, check};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -129,6 +129,34 @@ fn workers_of_a_locking_queue_stay_busy_and_hold_each_item_once() {
         let items = count(|it| matches!(it, Change::Delete { path } if path.contains("entries/")));
         assert_eq!(holds, items);
         sim.eventually("no token is left", SECOND, || zk.children("/jobs/taken") == Some(vec![]));
+    });
+}
+
+#[test]
+fn get_whose_token_was_refused_skips_no_free_item() {
+    check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let proxy = zk.proxy().unwrap();
+        let [own, rival] = [proxy.client(), zk.client()]
+            .map(|it| LockingQueue::new(&it.unwrap(), "/jobs").unwrap());
+        rival.put_many((0..30).map(|number| number.to_string())).unwrap();
+        proxy.delay(Direction::ToClient, ROUND_TRIP);
+        let get_after_rival = |earlier_transactions| {
+            let rival = rival.clone();
+            let trigger = Trigger::new(Operation::Transaction, "*").skip(earlier_transactions);
+            proxy.before(trigger, move || rival.get().unwrap().consume().unwrap()).unwrap();
+            let held = own.get().unwrap();
+            let data = held.data().to_vec();
+            held.consume().unwrap();
+            data
+        };
+        assert_eq!(get_after_rival(0), b"1");
+
+        // Four items are tried with the token. The rival takes the first before its single retry.
+        let refused =
+            proxy.once(Trigger::new(Operation::Create, "*"), Fault::Refuse(Code::ThrottledOp));
+        assert_eq!(get_after_rival(4), b"3");
+        assert!(refused.has_happened());
     });
 }
 
