@@ -205,9 +205,11 @@ impl Contest {
             && (ledger.turns >= 150 && now > secs(4) || now > secs(40));
         for caller in ledger.callers.iter().filter(|it| self.is_promised_turn(it.rival)) {
             // A caller needs some round trips of its own, however many turns its rivals have then.
+            // The other threads of its process may be ahead of it, and are just as far away.
+            let round_trips = 80 + 4 * (caller.rival.threads as u32 - 1);
             let waited = now.saturating_sub(caller.waits_since);
             let rival_turns = ledger.turns - caller.total_before;
-            let is_starved = waited > secs(6) + 80 * round_trip(caller.rival.delay)
+            let is_starved = waited > secs(6) + round_trips * round_trip(caller.rival.delay)
                 && rival_turns > 100 + 40 * threads as u64;
             ensure!(
                 sim,
