@@ -56,8 +56,9 @@ use crate::recipes::watch::snapshot::NodeData;
 /// * To be a snapshot: nodes that were changed together may appear one after the other.
 /// * To report every change: two writes in quick succession may be reported as one. Servers since
 ///   3.8.4 and 3.9.2 send no event for a change that this client has no permission to read. The
-///   cache finds it when it next compares every node with the server: after 20 s, or later if
-///   it is [large](crate::ClientBuilder::reread_budget). Until then the cache still counts as fresh.
+///   cache finds it when it next compares every node with the server: after 20 s, later if the
+///   client's caches exceed its [`reread_budget`](crate::ClientBuilder::reread_budget), and only
+///   after a reconnect if that is 0. Until then the cache still counts as fresh.
 /// * That the child count and child version in a node's [`Stat`](crate::Stat) are current: they are
 ///   as old as the last read of the node's data.
 /// * To follow any node while the data or the list of children of one node exceeds
@@ -70,7 +71,7 @@ use crate::recipes::watch::snapshot::NodeData;
 /// up to 31. Then each change costs one read. Even if none of its nodes changes, the cache reads
 /// them all again, at most every 20 s. By default all caches of a client together receive 10 kB per
 /// second for that, on average; see [`reread_budget`](crate::ClientBuilder::reread_budget). While
-/// nobody writes to the ensemble, a cache of more than 4 kB sends only one small read instead.
+/// nobody writes to the ensemble, one small read replaces each comparison of more than 4 kB.
 ///
 /// In memory, each node takes about 150 bytes besides its data and its path.
 /// The client's [shared thread](crate::recipes#the-shared-thread) keeps the cache up to date until

@@ -119,7 +119,8 @@ pub use observer::Observer;
 ///
 /// # Cost
 ///
-/// Without other candidates, being elected costs one round trip, and so does resigning.
+/// Without other candidates, being elected costs one round trip, and so does resigning. A
+/// hand-over costs as much as that of a [`Lock`](crate::recipes::Lock#cost).
 #[derive(Clone)]
 #[doc(alias = "LeaderSelector")]
 pub struct Election {

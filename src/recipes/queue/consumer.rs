@@ -61,9 +61,10 @@ use crate::recipes::queue::item_source::ItemSource;
 ///   still in the queue, the consumer skips it for the item's own backoff, from 0.1 s to 30 s. Each
 ///   failure is reported. Retries take at most half of the consumer's time, so with
 ///   many slow items they come later than that.
-/// * Dropping the consumer stops it after the current item; [`close`](Self::close) also waits for
-///   that. A handler can notice both by [`HeldItem::should_stop`]. If the program exits in the
-///   middle of an item, the item remains held until the session times out.
+/// * Dropping the consumer stops each thread after its current item; [`close`](Self::close) also
+///   waits for that. A handler can notice both by [`HeldItem::should_stop`]. If it then returns an
+///   error, [`ErrorMode::Delete`] removes the unfinished item. If the program exits in the middle of
+///   an item, the item remains held until the session times out.
 ///
 /// # What it does not promise
 /// * That a held item is processed only once. If the session expires, another consumer can get the
@@ -229,8 +230,10 @@ impl Consumer {
         self.workers.iter().any(Worker::is_running) && !self.target.client.state().is_terminal()
     }
 
-    /// Stops the consumer and waits until the handler has finished the current item, up to the
+    /// Stops the consumer and waits until each thread has finished its current item, up to the
     /// client's call timeout (30 s by default). Does not wait if it is called inside the handler.
+    /// Held items that no handler has begun return to the queue in the background, so close the
+    /// client before the program exits.
     ///
     /// It does not wait for the servers to remove a held item once the session is
     /// [silent](crate::Loss::Silence). The consumer then reports [`ConsumerError::Settle`], and the

@@ -253,7 +253,7 @@ impl LockingQueue {
     /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at the
     /// same time. The items begin in about their order, and may end in any order.
     ///
-    /// One request gets the items for all idle threads, and the pool takes no item while all threads
+    /// One call gets the items for all idle threads, and the pool takes no item while all threads
     /// are busy. So a pool needs fewer requests and less memory than as many separate consumers.
     ///
     /// ```

@@ -56,7 +56,8 @@ use limit::{LeaseLimit, LimitStorage};
 ///   never grant more leases than the maximum, but such a process does not know of the loss yet.
 ///
 /// # Cost
-/// Acquiring a lease costs three round trips, and releasing it costs one.
+/// Acquiring a lease costs three round trips, and releasing it costs one. It passes to a waiting
+/// process in three.
 ///
 /// # Layout
 ///
