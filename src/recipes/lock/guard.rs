@@ -40,11 +40,15 @@ use crate::recipes::lock::sequencer::Sequencer;
 /// guard reports [`Loss::NodeDeleted`]:
 /// * as soon as the server's event arrives, if [`wait_lost`](Self::wait_lost) is running or was
 ///   called before. If you only poll `is_held`, call `wait_lost(Duration::ZERO)` once;
-/// * likewise, if the holder has set that watch while it waited for the lock. Then it also does not
-///   take over with a deleted node, unless an ACL has hidden the node and its event;
+/// * likewise, if the holder has set that watch while it was next in line;
 /// * a moment after each reconnect;
 /// * when its [`transaction`](Self::transaction), its [`sequencer`](Self::sequencer) or another of
 ///   its calls finds the node gone.
+///
+/// A waiter whose node is deleted queues again. But the waiter that is next in line may get a guard
+/// first, as if its node was deleted just after the hand-over. That can happen if one transaction
+/// deletes the holder's node and then the waiter's, as a recursive delete does, or if an ACL has just
+/// hidden the waiter's node. To break a lock, delete only the holder's node.
 pub struct Hold {
     own_node: ProtectedNode,
     /// Detects the loss of the node. The node's czxid equals the fence, except after a downgrade.

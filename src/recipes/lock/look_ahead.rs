@@ -12,8 +12,9 @@
 //! hand-over. The proof needs all of these, and otherwise the waiter lists again:
 //! * No rival can appear before the waiter. Numbers only grow, so only a downgrade can do that.
 //! * The waiter's own node still exists. Events arrive in the order of their transactions, so its
-//!   watch reports an operator's delete before the hand-over. (It does not if the operator has just
-//!   hidden the node by an ACL. That delete acts like one just after the hand-over.)
+//!   watch reports an operator's delete before the hand-over. The event comes too late if the same
+//!   transaction deletes the predecessor first, and never if an ACL hides the node. Only a round trip
+//!   could tell, so such a delete acts like one just after the hand-over.
 //! * The connection is the same. A restore can bring old nodes back, and breaks the connection.
 
 use crate::client::call::Call;

@@ -77,8 +77,9 @@ enum HoldOutcome {
     Held(Box<HeldItem>),
     /// Another consumer was faster.
     Taken,
-    /// The item is free, but the claim token is gone.
-    NoToken(Box<FreeItem>),
+    /// The item may be free. The claim token was gone, or may have caused a refusal, such as that of
+    /// a quota. A transaction without the token would tell.
+    Undecided(Box<FreeItem>),
 }
 
 /// The outcome of one round trip of holds.
@@ -243,9 +244,9 @@ impl HoldAcquirer<'_> {
             let is_first = held.is_none() && passed_over.is_none();
             match self.wait_for_hold(pending, guards)? {
                 HoldOutcome::Held(item) => held = Some(*item),
-                HoldOutcome::NoToken(item) if is_first => passed_over = Some(*item),
+                HoldOutcome::Undecided(item) if is_first => passed_over = Some(*item),
                 HoldOutcome::Taken if is_first => reader.cache.contention.note_overtaken(),
-                HoldOutcome::NoToken(_) | HoldOutcome::Taken => {}
+                HoldOutcome::Undecided(_) | HoldOutcome::Taken => {}
             }
         }
         if held.is_some() {
@@ -349,7 +350,7 @@ impl HoldAcquirer<'_> {
             Ok(Some(hold)) => Ok(HoldOutcome::Held(Box::new(self.held_item(item, item_op, hold)))),
             Ok(None) => Ok(HoldOutcome::Taken),
             Err(Error::Transaction { index, .. }) if Some(index) == token_index => {
-                Ok(HoldOutcome::NoToken(Box::new(item)))
+                Ok(HoldOutcome::Undecided(Box::new(item)))
             }
             // Since the read, the item was consumed, held and released, or deleted with its queue.
             Err(Error::Transaction { index, code: Code::NoNode | Code::BadVersion, .. })
@@ -361,6 +362,9 @@ impl HoldAcquirer<'_> {
                 if item_op == ItemOp::Rewrite =>
             {
                 self.wait_for_hold(self.submit_hold(item, ItemOp::CheckVersion, guards)?, guards)
+            }
+            Err(Error::Transaction { .. } | Error::Refused { .. }) if token_index.is_some() => {
+                Ok(HoldOutcome::Undecided(Box::new(item)))
             }
             Err(error) => Err(error),
         }

@@ -27,7 +27,7 @@ use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::WorkerContext;
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
 use crate::recipes::queue::dispatch::{Dispatcher, Fetcher, Work};
-use crate::recipes::queue::failed_items::{FailedItems, ItemFailure};
+use crate::recipes::queue::failed_items::{FailedItems, ItemFailure, ItemKey};
 use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
 
 pub(super) type HandlerFn<I> =
@@ -118,25 +118,38 @@ impl<I> ConsumerThread<'_, I> {
         let started = Instant::now();
         let outcome = self.call_handler(&item, &node);
         let settled = self.pool.queue.settle(item, outcome);
-        if let Err(error) = &settled {
-            self.report(&ConsumerError::Settle { node: node.clone(), source: error.clone() });
+        // This comes before the report, during which another thread could get the item again.
+        if let Some(key) = key {
+            self.note_settled(key, &node, outcome, &settled, started);
         }
+        if let Err(source) = settled {
+            self.report(&ConsumerError::Settle { node, source });
+        }
+    }
 
-        let Some(key) = key else { return };
+    /// Records whether the item at `node`, whose handler began at `started`, has failed.
+    fn note_settled(
+        &self,
+        key: ItemKey,
+        node: &str,
+        outcome: HandlerOutcome,
+        settled: &Result<Option<String>>,
+        started: Instant,
+    ) {
         let mut failed_items = self.pool.failed_items.lock();
         let (failure, current_node) = match settled {
             // Another consumer has the item, or the next request waits for a connection anyway.
             Err(error) if error.is_lost() || error.is_transient() => return,
             Err(_) => (ItemFailure::Stuck, Some(node)),
             Ok(current_node) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
-                (ItemFailure::Requeued, current_node)
+                (ItemFailure::Requeued, current_node.as_deref())
             }
             Ok(_) => return failed_items.note_removed(key),
         };
         let now = Instant::now();
         failed_items.note_failure(key, failure, started, now);
         if let Some(node) = current_node {
-            failed_items.note_name(path::name(&node), key, now);
+            failed_items.note_name(path::name(node), key, now);
         }
     }
 

@@ -60,15 +60,17 @@ impl<I> Dispatcher<I> {
 }
 
 impl<I> Fetcher<'_, I> {
-    /// Divides `items` evenly among the idle threads. Returns the fetcher's own items.
+    /// Divides `items` evenly among the threads that are idle now, which may be more than at the
+    /// start of the fetch. Returns the fetcher's own items.
     pub(super) fn share(self, items: Vec<I>) -> Vec<I> {
         let mut items = items.into_iter();
-        let mut batches = (1..=self.idle_count).rev().map_while(|threads_left| {
+        let mut state = self.dispatcher.state.lock();
+        let mut batches = (1..=state.waiting_count + 1).rev().map_while(|threads_left| {
             let len = items.len().div_ceil(threads_left);
             if len == 0 { None } else { Some(items.by_ref().take(len).collect()) }
         });
         let own = batches.next().unwrap_or_default();
-        self.dispatcher.state.lock().batches.extend(batches);
+        state.batches.extend(batches);
         own
     }
 }
@@ -85,9 +87,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn items_are_divided_evenly_and_in_their_order() {
+    fn items_are_divided_evenly_among_the_threads_that_are_idle_now() {
         let dispatcher = Dispatcher::new();
-        let share = |items| Fetcher { dispatcher: &dispatcher, idle_count: 3 }.share(items);
+        dispatcher.state.lock().waiting_count = 2;
+        let share = |items| Fetcher { dispatcher: &dispatcher, idle_count: 1 }.share(items);
         assert_eq!(share(vec![1, 2, 3, 4]), [1, 2]);
         assert_eq!(share(vec![5]), [5]);
         assert_eq!(dispatcher.state.lock().batches, [[3], [4]]);

@@ -157,6 +157,12 @@ fn get_whose_token_was_refused_skips_no_free_item() {
             proxy.once(Trigger::new(Operation::Create, "*"), Fault::Refuse(Code::ThrottledOp));
         assert_eq!(get_after_rival(4), b"3");
         assert!(refused.has_happened());
+
+        // A refusal of a later item's transaction does not cost the first item.
+        let second = Trigger::new(Operation::Transaction, "*").skip(1);
+        let refused = proxy.once(second, Fault::Refuse(Code::QuotaExceeded));
+        assert_eq!(own.get().unwrap().data(), b"4");
+        assert!(refused.has_happened());
     });
 }
 
@@ -179,6 +185,27 @@ fn pool_runs_all_its_threads_at_once_and_takes_no_further_item() {
         assert_eq!(queue.count().unwrap(), 12);
         pool.close_timeout(120 * SECOND).unwrap();
         assert_eq!(queue.count().unwrap(), 12);
+    });
+}
+
+#[test]
+fn pool_skips_a_stuck_item_while_it_reports_the_error() {
+    check(2, |sim| {
+        let client = sim.ensemble(Ensemble::builder()).client().unwrap();
+        let queue = LockingQueue::new(&client, "/jobs").unwrap();
+        queue.put("job").unwrap();
+        let no_delete = [Acl::world(Permissions::READ | Permissions::WRITE)];
+        client.set_acl("/jobs/entries", no_delete, Version::Any).unwrap();
+        let attempts = Arc::new(AtomicUsize::new(0));
+        let counted = attempts.clone();
+        let pool = queue.consumer_pool(8, move |_| {
+            counted.fetch_add(1, SeqCst);
+            Ok::<_, Error>(())
+        });
+        let _pool = pool.on_error(|_| sleep(SECOND)).start().unwrap();
+        sleep(120 * SECOND);
+        // A backoff that doubles from 0.1 s to 30 s allows a dozen attempts.
+        assert!((2..=13).contains(&attempts.load(SeqCst)), "{attempts:?}");
     });
 }
 
