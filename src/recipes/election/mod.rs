@@ -120,7 +120,7 @@ pub use observer::Observer;
 /// # Cost
 ///
 /// Without other candidates, being elected costs one round trip, and so does resigning. A
-/// hand-over costs as much as that of a [`Lock`](crate::recipes::Lock#cost).
+/// hand-over costs the same as in a [`Lock`](crate::recipes::Lock#cost).
 #[derive(Clone)]
 #[doc(alias = "LeaderSelector")]
 pub struct Election {

@@ -77,8 +77,8 @@ enum HoldOutcome {
     Held(Box<HeldItem>),
     /// Another consumer was faster.
     Taken,
-    /// The item may be free. The claim token was gone, or may have caused a refusal, such as that of
-    /// a quota. A transaction without the token would tell.
+    /// The item may be free. The claim token was gone, or may have caused a refusal, for example by
+    /// exceeding a quota. A transaction without the token would tell.
     Undecided(Box<FreeItem>),
 }
 

@@ -131,8 +131,8 @@
 //! faster, or the put has waited for room. Taking an item costs three round trips, or two in a long
 //! queue.
 //!
-//! All consumers compete for the first item. So those of a [`Queue`] together make less than one
-//! `take` per round trip; those of a [`LockingQueue`] can [get several items](LockingQueue#cost). For
+//! All consumers compete for the first item. So a [`Queue`] serves less than one `take` per round
+//! trip, whereas a [`LockingQueue`] can [serve several items](LockingQueue#cost). For
 //! more throughput, take items in batches, or use a [pool](Queue::consumer_pool). A consumer that
 //! loses twice in a row backs off: at first for a few round trips, later for up to 1 s, but never
 //! longer than the other consumers need for the remaining items. If it keeps losing, it [gets a

@@ -158,7 +158,7 @@ fn idle_load(sim: Sim, recipe: Recipe, size: usize) -> String {
     cell(Load { requests: load.requests / 40, bytes: load.bytes / 40 })
 }
 
-/// Returns the loads of three events. The session timeout is so long that there is no heartbeat, and
+/// Returns the loads of three events. The session timeout is so long that no heartbeat is sent, and
 /// all events end before the first periodic read.
 fn event_loads(sim: Sim, recipe: Recipe, size: usize) -> String {
     let mut fleet = Fleet::start(sim, recipe, size, 600 * SECOND);
