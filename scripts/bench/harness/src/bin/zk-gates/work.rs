@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::process::Command;
 use std::sync::Barrier;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, fmt, fs, iter, thread};
 
 use zookeeper_blocking::{Client, Pending, Version, op};
@@ -133,6 +133,7 @@ pub fn run(work: Work, address: &str, calls: u64, note_sites: bool) -> Result<Co
     let hour = Duration::from_secs(3_600);
     let builder = Client::builder(address).merge_reads(false);
     let zk = builder.session_timeout(hour).connect_timeout(hour).call_timeout(hour).connect()?;
+    wait_for_threads(&zk)?;
     // Lets the buffers grow.
     work.repeat(&zk, calls / 5)?;
 
@@ -148,6 +149,23 @@ pub fn run(work: Work, address: &str, calls: u64, note_sites: bool) -> Result<Co
     let _ = fs::File::open(END);
     Ok(Counted { allocations, requests: requests(&zk) - requests_before })
 }
+
+/// Waits until the event thread has started, and the thread that has dialled has ended. On a busy
+/// machine, their system calls and allocations could otherwise be counted.
+fn wait_for_threads(zk: &Client) -> Result<()> {
+    Work::Callback.repeat(zk, 1)?;
+    let deadline = Instant::now() + Duration::from_secs(600);
+    while fs::read_dir("/proc/self/task")?.count() > LASTING_THREADS {
+        if Instant::now() > deadline {
+            return Err(format!("the process keeps more than {LASTING_THREADS} threads").into());
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
+    Ok(())
+}
+
+/// The main thread, the IO thread and the event thread.
+const LASTING_THREADS: usize = 3;
 
 fn requests(zk: &Client) -> u64 {
     let operations = zk.stats().operations;
