@@ -10,8 +10,8 @@ use crossbeam_channel::Sender;
 /// The callback of a watch.
 pub(crate) type WatchCallback = Box<dyn FnMut(WatchedEvent) + Send>;
 
-/// A state listener.
-pub(crate) type StateCallback = Box<dyn FnMut(SessionState) + Send>;
+/// A state listener. It gets the values of [`Event::State`].
+pub(crate) type StateCallback = Box<dyn FnMut(SessionState, u64) + Send>;
 
 /// The tasks of the event thread.
 pub(crate) enum Event {
@@ -29,7 +29,8 @@ pub(crate) enum Event {
     },
     Listen(ListenerId, StateCallback),
     Unlisten(ListenerId),
-    State(SessionState),
+    /// A new state, and the number of the client's latest connection at that time.
+    State(SessionState, u64),
     /// Call this every few seconds, until it returns false.
     Repeat(Box<dyn FnMut() -> bool + Send>),
     /// A warning from a background request, logged on the event thread.

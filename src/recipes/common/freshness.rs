@@ -21,7 +21,8 @@ pub(crate) fn is_current(client: &Client, last_read: impl FnOnce() -> Option<u64
 pub(crate) struct StateRead {
     /// The events of the watch that the read has set.
     pub(crate) events: WatchEvents,
-    /// The last connection on which the state was read or compared.
+    /// The last connection on which the state was read or compared. The client may have a later
+    /// connection by the time that a thread takes the reply.
     pub(crate) connection: u64,
 }
 

@@ -1,7 +1,7 @@
 //! `Observer`: follows who leads, without being a candidate.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::client::call::Call;
 use crate::client::op;
@@ -125,20 +125,23 @@ impl Observer {
             // during a reread.
             let _last = last_seen.watch.take();
             let session = call.session(&self.queue.target.client)?;
-            let needs_sync =
-                last_seen.reread.is_some_and(|last| last.needs_sync(session.scope().connection()));
+            let connection = session.scope().connection();
+            let needs_sync = last_seen.reread.is_some_and(|last| last.needs_sync(connection));
             let caught_up = if needs_sync { call.sync_if_possible(&session) } else { Ok(()) };
             match caught_up.and_then(|()| watch_leader(&self.queue, &session, call)) {
                 Err(Error::SessionExpired { .. }) => call.check()?,
                 Ok(None) => {}
+                // After a reconnect, the replies may be from either connection.
+                Ok(Some(_)) if session.scope().connection() != connection => {}
                 Ok(Some((leader, watch))) => {
                     let events = watch.events().clone();
                     self.freshness
-                        .prepare(Some(StateRead { events, connection: scope.connection().number }));
+                        .prepare(Some(StateRead { events, connection: connection.number }));
                     self.freshness.publish();
                     last_seen.watch = Some(watch);
+                    let coverage = WatchCoverage::ChangesUntilReconnect;
                     last_seen.reread =
-                        Some(session.scope().schedule_reread(WatchCoverage::ChangesUntilReconnect));
+                        Some(Reread::after_read(coverage, connection, Instant::now()));
                     if last_seen.reported_leader.as_ref() != Some(&leader) {
                         last_seen.reported_leader = Some(leader.clone());
                         return Ok(leader);

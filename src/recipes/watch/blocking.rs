@@ -138,7 +138,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         // Keep the old watch until the new watch is set, so that the state stays fresh during a
         // reread.
         let _last = last_read.watch.take();
-        let read = self.read_in_one_session(last_read, call);
+        let read = self.read_on_one_connection(last_read, call);
         if read.is_err() || last_read.has_undelivered_state {
             self.freshness.clear();
         } else {
@@ -160,20 +160,20 @@ impl<S: WatchedPart> BlockingWatch<S> {
         self.last_read.lock().as_mut()?.watch.take()
     }
 
-    fn read_in_one_session(
+    fn read_on_one_connection(
         &self,
         last_read: &mut LastRead,
         call: &Call<'_>,
     ) -> Result<(Option<S::State>, Option<Mark>)> {
         let client = &self.target.client;
         loop {
-            let before = client.scope().connection();
-            if last_read.reread.is_some_and(|reread| reread.needs_sync(before)) {
+            let connection = client.scope().connection();
+            if last_read.reread.is_some_and(|reread| reread.needs_sync(connection)) {
                 call.sync_if_possible(client)?;
             }
             let (state, watch) = self.read_and_watch(call)?;
-            let connection = client.scope().connection();
-            if connection.epoch == before.epoch {
+            // After a reconnect, the reply may be from either connection.
+            if client.scope().connection() == connection {
                 let mark = state.as_ref().map(S::mark);
                 let events = watch.events().clone();
                 self.freshness.prepare(Some(StateRead { events, connection: connection.number }));

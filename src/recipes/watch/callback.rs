@@ -119,12 +119,15 @@ impl<S: WatchedPart> CallbackWatch<S> {
             }),
         });
         let weak = Arc::downgrade(&watch);
-        let state_listener = client.add_listener(move |state| match weak.upgrade() {
-            Some(watch) if state.is_connected() => watch.after_reconnect(),
-            _ => {}
-        });
-        watch.inner.lock().state_listener = Some(state_listener);
-        watch.note_connection();
+        let state_listener =
+            client.add_connection_listener(move |state, connection| match weak.upgrade() {
+                Some(watch) if state.is_connected() => watch.after_reconnect(connection),
+                _ => {}
+            });
+        let mut inner = watch.inner.lock();
+        inner.state_listener = Some(state_listener);
+        inner.connection = client.shared().connection();
+        drop(inner);
         watch.submit_read()?;
         let weak = Arc::downgrade(&watch);
         let compare_if_due = move || weak.upgrade().is_some_and(|watch| watch.compare_if_due());
@@ -169,14 +172,9 @@ impl<S: WatchedPart> CallbackWatch<S> {
     }
 
     /// Finds out whether the servers were restored from a backup. Does not wait.
-    fn after_reconnect(self: &Arc<Self>) {
-        self.note_connection();
+    fn after_reconnect(self: &Arc<Self>, connection: u64) {
+        self.inner.lock().connection = connection;
         if S::HAS_CHANGE_TIME { self.compare_stat() } else { self.read() }
-    }
-
-    fn note_connection(&self) {
-        let mut inner = self.inner.lock();
-        inner.connection = self.client.shared().connection();
     }
 
     /// Reads the node again if its stat differs from what was delivered. Does not wait.

@@ -213,11 +213,10 @@ const MAX_UNCHECKED_BYTES: u64 = 4096;
 impl TreeWatches {
     /// Schedules the next comparison of all nodes. Call this when a comparison has ended.
     fn schedule_reread(&self, sync: &TreeSync, interval: Duration) -> Reread {
-        let current = sync.client.scope().connection();
         let connection = match self {
             // The client may have reconnected during the comparison.
-            Self::OneShot(watches) => watches.comparison_connection().unwrap_or(current),
-            Self::Persistent(_) => current,
+            Self::OneShot(watches) => watches.comparison_connection(),
+            Self::Persistent(_) => sync.client.scope().connection(),
         };
         let reports_reconnects = matches!(self, Self::Persistent(_));
         Reread::after_read(

@@ -37,9 +37,8 @@ pub(super) struct OneShotWatches {
     chroot: Chroot,
     /// The watches of the existing nodes and of the root, by path.
     watches_by_path: HashMap<Arc<str>, NodeWatches>,
-    /// The connection on which the latest comparison of all nodes got its first reply. `None` until
-    /// that reply.
-    comparison_connection: Option<SessionConnection>,
+    /// The client's connection before the latest comparison of all nodes sent its first request.
+    comparison_connection: SessionConnection,
     /// Whether all nodes were visited once.
     is_filled: bool,
     pass: VisitPass,
@@ -106,7 +105,7 @@ impl OneShotWatches {
             watch_queue,
             chroot: session.scope().chroot.clone(),
             watches_by_path: HashMap::new(),
-            comparison_connection: None,
+            comparison_connection: session.scope().connection(),
             is_filled: false,
             pass: VisitPass::default(),
             next_pass: BTreeSet::new(),
@@ -132,7 +131,7 @@ impl OneShotWatches {
     }
 
     /// Returns the connection on which the last comparison of all nodes began.
-    pub(super) fn comparison_connection(&self) -> Option<SessionConnection> {
+    pub(super) fn comparison_connection(&self) -> SessionConnection {
         self.comparison_connection
     }
 
@@ -143,7 +142,7 @@ impl OneShotWatches {
             if sync.may_match_below(path) { watches.children.take() } else { watches.data.take() }
         };
         self.pass.replaced_watches.extend(self.watches_by_path.iter_mut().filter_map(take));
-        self.comparison_connection = None;
+        self.comparison_connection = sync.client.scope().connection();
         self.pass
             .waiting_paths
             .extend(BTreeSet::from_iter(self.watches_by_path.keys().chain([&sync.root]).cloned()));
@@ -216,9 +215,6 @@ impl OneShotWatches {
             }
             let needs_retry =
                 matches!(data, ReadResult::Retryable) || matches!(children, ReadResult::Retryable);
-            if !needs_retry {
-                self.comparison_connection.get_or_insert_with(|| session.scope().connection());
-            }
             // A node that was created between the two reads is visited again. If it was deleted
             // between them, the first read's watch reports that.
             let is_recreated =

@@ -12,3 +12,4 @@ mod members;
 mod queues;
 mod releases;
 mod request_counts;
+mod restores;
