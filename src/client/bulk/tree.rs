@@ -177,8 +177,12 @@ impl Client {
         let is_deletable = |path: &&String| *path != "/" && !(is_whole_tree && is_system(path));
         let mut nodes: Vec<_> = nodes.iter().filter(is_deletable).collect();
         // Delete the deepest nodes first. Nodes of one level can be deleted in any order, so many
-        // transactions are in flight together.
-        nodes.sort_by_cached_key(|path| Reverse(path.matches('/').count()));
+        // transactions are in flight together. Delete the newest sequential nodes first, so that no
+        // waiter for a lock takes over from a predecessor just before its own node is deleted.
+        nodes.sort_by_cached_key(|path| {
+            let creation_order = path::sequence(path).map(path::creation_order);
+            Reverse((path.matches('/').count(), creation_order))
+        });
         let deletes = nodes.into_iter().map(|path| op::Delete::new(path.as_str()).into());
         let mut refused = Ok(());
         let mut writes = BulkWrite::new(self, call, deletes);

@@ -86,6 +86,20 @@ fn next_waiter_whose_node_was_deleted_does_not_take_over() {
 }
 
 #[test]
+fn recursive_delete_hands_no_lock_to_a_waiter_that_it_deletes() {
+    check(40, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let lock = move || Lock::new(&zk.client().unwrap(), "/lock").unwrap();
+        let _broken = lock().acquire().unwrap();
+        let waiter = thread::spawn(move || lock().acquire().unwrap());
+        sleep(2 * SECOND);
+        let deleted_fence = lock().contenders().unwrap()[1].fence;
+        zk.client().unwrap().delete_recursive("/lock").unwrap();
+        assert!(waiter.join().unwrap().fence() > deleted_fence);
+    });
+}
+
+#[test]
 fn next_writer_waits_for_the_reader_that_a_downgrade_leaves() {
     check(3, |sim| {
         let zk = sim.ensemble(Ensemble::builder());
@@ -106,7 +120,9 @@ fn next_writer_waits_for_the_reader_that_a_downgrade_leaves() {
 fn workers_of_a_locking_queue_stay_busy_and_hold_each_item_once() {
     check(2, |sim| {
         // Together, the workers want more than one item per round trip.
-        let (round_trip, job, jobs_each) = (SECOND / 10, 3 * SECOND, 12);
+        let round_trip = SECOND / 10;
+        let job = 3 * SECOND;
+        let jobs_each = 12;
         let zk = sim.ensemble(Ensemble::builder());
         let queue = |client: &Client| LockingQueue::new(client, "/jobs").unwrap();
         queue(&zk.client().unwrap()).put_many(vec!["job"; 1_000]).unwrap();
