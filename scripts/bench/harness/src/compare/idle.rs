@@ -38,7 +38,8 @@ impl Bench {
             driver.cue("ready", TIME_LIMIT)?;
             driver.go("go")?;
             driver.cue("done", TIME_LIMIT)?;
-            let (since, traffic_before) = (Instant::now(), proxy.traffic());
+            let since = Instant::now();
+            let traffic_before = proxy.traffic();
             Ok(IdleCache { peer: peer.name, _driver: driver, proxy, since, traffic_before })
         };
         peers.iter().filter(|peer| IDLE_CACHE.is_for(peer.name)).map(open).collect()

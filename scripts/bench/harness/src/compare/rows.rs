@@ -68,13 +68,15 @@ pub const MAIN: [Cell; 11] = [
 ];
 
 /// The table of the slower servers.
-pub const SLOWER: [Cell; 9] = [
+pub const SLOWER: [Cell; 11] = [
     Cell { server: FSYNC, ..SHARED_WRITE },
     Cell { server: FSYNC, ..LOCK },
     Cell { server: FSYNC, ..POOL },
+    Cell { server: FSYNC, ..LARGE_POOL },
     Cell { server: NEAR, ..SHARED_READ },
     Cell { server: NEAR, ..LOCK },
     Cell { server: NEAR, ..POOL },
+    Cell { server: NEAR, ..LARGE_POOL },
     FAR_LOCK,
     POOL,
     LARGE_POOL,
