@@ -57,7 +57,11 @@ impl ClientBuilder {
         let security = match &self.tls {
             Some(tls) => {
                 let source = Source::of_client(tls.clone(), label.clone())?;
-                Security { tls: Some(Arc::new(source)), ..Security::default() }
+                Security {
+                    tls: Some(Arc::new(source)),
+                    #[cfg(any(feature = "sasl", feature = "gssapi"))]
+                    sasl: None,
+                }
             }
             None => Security::of_scheme(is_secure)?,
         };

@@ -57,7 +57,8 @@ impl Fleet {
         admin.ensure_path(PATH).unwrap();
         admin.set_data(PATH, vec![b'x'; 1_000], Version::Any).unwrap();
         let proxy = zk.proxy().unwrap();
-        let (clients, handles) = (Vec::new(), Vec::new());
+        let clients = Vec::new();
+        let handles = Vec::new();
         let mut fleet = Self { zk, proxy, admin, recipe, session_timeout, clients, handles };
         fleet.add(size);
         fleet
@@ -216,7 +217,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     println!("| recipe | sessions | idle, per second | one joins | one change | all reconnect |");
     for (row, (recipe, size)) in rows.into_iter().enumerate() {
-        let (idle, events) = (run_in_child(row, "idle")?, run_in_child(row, "events")?);
+        let idle = run_in_child(row, "idle")?;
+        let events = run_in_child(row, "events")?;
         println!("| {recipe:?} | {size} | {idle} | {events} |");
     }
     Ok(())
