@@ -345,8 +345,8 @@ impl ClientBuilder {
     /// larger caches divide the rest. So one cache of 2,000 nodes of 1 kB is compared every 220 s,
     /// all at once. If no ACL ever hides a cached node from this client, 0 loses nothing. The
     /// comparison after a reconnect does not depend on this setting. While nobody writes to the
-    /// ensemble, one small read replaces each comparison of more than 4 kB. Each comparison sets the
-    /// time of the next, so a cache that shrinks or grows keeps its interval until then.
+    /// ensemble, one small read replaces each comparison of more than 4 kB. Each comparison sets
+    /// the time of the next, so a cache that shrinks or grows keeps its interval until then.
     pub fn reread_budget(mut self, bytes_per_second: u64) -> Self {
         self.reread_budget = bytes_per_second;
         self

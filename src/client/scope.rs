@@ -111,9 +111,9 @@ impl Scope {
         SessionConnection { epoch, number: self.shared.connection() }
     }
 
-    /// Schedules the next read of a node that was read just now. If the client has reconnected since
-    /// the reply, only the interval triggers that read. So this is not for recipes that report
-    /// whether they are fresh: they must know the connection of the reply.
+    /// Schedules the next read of a node that was read just now. If the client has reconnected
+    /// since the reply, only the interval triggers that read. So this is not for recipes that
+    /// report whether they are fresh: they must know the connection of the reply.
     pub(crate) fn schedule_reread(&self, coverage: WatchCoverage) -> Reread {
         Reread::after_read(coverage, self.connection(), Instant::now())
     }

@@ -136,8 +136,8 @@
 //! * A recipe changes no ACL that it did not set. A node that the client may not read counts like
 //!   any other node, but its data is missing. Servers since 3.8.4 and 3.9.2 also hide its session
 //!   and fence.
-//! * In locks, semaphores and elections, a release wakes only the clients that are next in line, and
-//!   those that follow them directly.
+//! * In locks, semaphores and elections, a release wakes only the clients that are next in line,
+//!   and those that follow them directly.
 //! * If a server refuses a request temporarily, because it is overloaded or has lost its quorum,
 //!   the recipe waits and tries again, as after a lost connection. See
 //!   [`Error::is_transient`](crate::Error::is_transient).

@@ -47,8 +47,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///
 /// A waiter whose node is deleted queues again. But the waiter that is next in line may get a guard
 /// first, as if its node was deleted just after the hand-over. That can happen if one transaction
-/// deletes the holder's node and then the waiter's, as another client's recursive delete may, or if an
-/// ACL has just hidden the waiter's node. To break a lock, delete only the holder's node, or use
+/// deletes the holder's node and then the waiter's, as another client's recursive delete may, or if
+/// an ACL has just hidden the waiter's node. To break a lock, delete only the holder's node, or use
 /// [`delete_recursive`](crate::Client::delete_recursive), which deletes the waiters first.
 pub struct Hold {
     own_node: ProtectedNode,

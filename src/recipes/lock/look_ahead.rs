@@ -1,7 +1,7 @@
 //! Lets a waiter take over a lock at its predecessor's deletion, without a listing afterwards.
 //!
-//! A waiter that lists the contenders after its predecessor has left needs two round trips: half for
-//! the release, half for the event, and one for the listing. So it lists one turn earlier:
+//! A waiter that lists the contenders after its predecessor has left needs two round trips: half
+//! for the release, half for the event, and one for the listing. So it lists one turn earlier:
 //!
 //! ```text
 //! wait for the rival   ─▶ watch the own node and the    ─▶ wait for the   ─▶ hold
@@ -13,8 +13,8 @@
 //! * No rival can appear before the waiter. Numbers only grow, so only a downgrade can do that.
 //! * The waiter's own node still exists. Events arrive in the order of their transactions, so its
 //!   watch reports an operator's delete before the hand-over. The event comes too late if the same
-//!   transaction deletes the predecessor first, and never if an ACL hides the node. Only a round trip
-//!   could tell, so such a delete acts like one just after the hand-over.
+//!   transaction deletes the predecessor first, and never if an ACL hides the node. Only a round
+//!   trip could tell, so such a delete acts like one just after the hand-over.
 //! * The connection is the same. A restore can bring old nodes back, and breaks the connection.
 
 use crate::client::call::Call;

@@ -201,7 +201,8 @@ pub(crate) enum LookAhead {
     Never,
 }
 
-/// Decides when the owner of the node `own`, which waits for `predecessor`, lists for the last time.
+/// Decides when the owner of the node `own`, which waits for `predecessor`, lists for the last
+/// time.
 pub(crate) fn look_ahead<'a>(
     children: impl IntoIterator<Item = &'a str> + Clone,
     own: &str,

@@ -63,8 +63,8 @@ use crate::recipes::queue::item_source::ItemSource;
 ///   many slow items they come later than that.
 /// * Dropping the consumer stops each thread after its current item; [`close`](Self::close) also
 ///   waits for that. A handler can notice both by [`HeldItem::should_stop`]. If it then returns an
-///   error, [`ErrorMode::Delete`] removes the unfinished item. If the program exits in the middle of
-///   an item, the item remains held until the session times out.
+///   error, [`ErrorMode::Delete`] removes the unfinished item. If the program exits in the middle
+///   of an item, the item remains held until the session times out.
 ///
 /// # What it does not promise
 /// * That a held item is processed only once. If the session expires, another consumer can get the
@@ -119,8 +119,8 @@ impl<I: 'static> ConsumerBuilder<I> {
         Self::with_handlers(queue, vec![Box::new(move |item| handler(item).map_err(Into::into))])
     }
 
-    /// Describes a consumer whose threads share `handler`. For an invalid number of `threads` it has
-    /// no handlers, which [`start`](Self::start) reports.
+    /// Describes a consumer whose threads share `handler`. For an invalid number of `threads` it
+    /// has no handlers, which [`start`](Self::start) reports.
     pub(crate) fn pool<E: Into<Box<dyn StdError + Send + Sync>>>(
         queue: impl ItemSource<I> + 'static,
         threads: usize,

@@ -143,8 +143,8 @@ const READ_AHEAD: usize = 4;
 /// The same for a far consumer. Its rivals may take several items during each of its round trips.
 const FAR_READ_AHEAD: usize = 16;
 
-/// Each item that a consumer tries in vain costs the servers a refused write. Each item that it gets
-/// lowers its number of tries by one.
+/// Each item that a consumer tries in vain costs the servers a refused write. Each item that it
+/// gets lowers its number of tries by one.
 const MAX_EXTRA_TRIES: usize = 4;
 
 /// Bounds the extra tries of failed attempts on average, however many rivals there are.

@@ -63,10 +63,10 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// time, and always lists the holds. The handle of a [long queue](super#long-queues) caches the
 /// list of items, so its later gets cost two. The first `get` from a new queue costs one more.
 ///
-/// If a round trip takes 1 ms or more, a `get` that has met rivals tries up to five items in one round
-/// trip, and holds the first free one. That costs the servers a few more refused writes per
-/// item, and a short-lived ephemeral node among the holds, whose name ends with `__claim__`. In return, many
-/// workers can get several items per round trip.
+/// If a round trip takes 1 ms or more, a `get` that has met rivals tries up to five items in one
+/// round trip, and holds the first free one. That costs the servers a few more refused writes per
+/// item, and a short-lived ephemeral node among the holds, whose name ends with `__claim__`. In
+/// return, many workers can get several items per round trip.
 #[derive(Clone)]
 pub struct LockingQueue {
     pub(crate) store: LockingStore,
@@ -250,8 +250,8 @@ impl LockingQueue {
         ConsumerBuilder::new(self.store_for_consumer(), handler)
     }
 
-    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at the
-    /// same time. The items begin in about their order, and may end in any order.
+    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at
+    /// the same time. The items begin in about their order, and may end in any order.
     ///
     /// One call gets the items for all idle threads, and the pool takes no item while all threads
     /// are busy. So a pool needs fewer requests and less memory than as many separate consumers.

@@ -3,7 +3,8 @@
 //! * [`Queue`]: an item is removed when it is taken. If its consumer dies, the item is lost.
 //! * [`LockingQueue`]: a consumer holds an item during the work, and removes the item afterwards.
 //!   If the consumer dies, another consumer gets the item.
-//! * [`Consumer`]: one thread or a pool of threads that call your function with each item of either queue.
+//! * [`Consumer`]: one thread or a pool of threads that call your function with each item of either
+//!   queue.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

@@ -224,8 +224,8 @@ impl Queue {
         self.consumer_of(handler)
     }
 
-    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at the
-    /// same time. The items begin in about their order, and may end in any order.
+    /// Like [`consumer`](Self::consumer), but with 1 to 1,000 `threads`, which call `handler` at
+    /// the same time. The items begin in about their order, and may end in any order.
     ///
     /// One call gets the items for all idle threads, and the pool takes no item while all threads
     /// are busy. So a pool needs fewer requests and less memory than as many separate consumers.

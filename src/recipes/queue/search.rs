@@ -173,7 +173,8 @@ impl QueueReader<'_> {
                 return Ok(SearchOutcome::NeedsListing);
             }
             // If one round cannot read all stale names, a short round is no sign of a conflict.
-            // Neither is the first round after a wait, which only shows how far the others have got.
+            // Neither is the first round after a wait, which only shows how far the others have
+            // got.
             if !mem::take(&mut has_waited) && is_contended && stale_count < MAX_BATCH_LEN {
                 let next = self.note_conflict(started.elapsed())?;
                 let yielded = self.competitor.yield_to_line(self.call)?;

@@ -182,8 +182,8 @@ fn cell(Load { requests, bytes }: Load) -> String {
     format!("{requests}, {:.1} kB", bytes as f64 / 1e3)
 }
 
-/// Runs `measure` in the simulator, and returns its text. The simulator starts this program again to
-/// run the seed, so a process can make only one such run.
+/// Runs `measure` in the simulator, and returns its text. The simulator starts this program again
+/// to run the seed, so a process can make only one such run.
 fn simulate(measure: impl Fn(Sim) -> String + Sync) -> Result<String, Box<dyn Error>> {
     // Of a seed that passes, the report has only the names of its `sometimes` checks.
     let scenario = |sim: Sim| sim.sometimes(&measure(sim), true);

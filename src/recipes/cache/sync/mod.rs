@@ -64,7 +64,8 @@ pub(crate) struct TreeSync {
     pattern: Option<Arc<GlobPattern>>,
     /// The highest zxid in the stats that this session has read.
     seen_zxid: Cell<i64>,
-    /// The bytes of the listed names that cannot match the pattern, since the last comparison began.
+    /// The bytes of the listed names that cannot match the pattern, since the last comparison
+    /// began.
     unmatched_bytes: Cell<u64>,
     root_access: Cell<RootAccess>,
     /// The last backoff after a reply above `max_reply`. Zero once every node was read again.

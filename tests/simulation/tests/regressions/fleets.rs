@@ -256,8 +256,8 @@ impl CachedTree {
         Self { writer, reader, cache }
     }
 
-    /// Returns the bytes that the reader receives per second in ten minutes, while `step` runs every
-    /// ten seconds.
+    /// Returns the bytes that the reader receives per second in ten minutes, while `step` runs
+    /// every ten seconds.
     fn bytes_per_second(&self, step: impl Fn(&Client)) -> u64 {
         let before = self.reader.stats().bytes_received;
         for _ in 0..60 {

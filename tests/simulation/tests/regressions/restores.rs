@@ -29,7 +29,8 @@ impl Restorable {
         let zk = sim.ensemble(Ensemble::builder().release(Release::V3_4));
         let proxy = zk.proxy().unwrap();
         let client = proxy.client().unwrap();
-        // The client learns here that the servers have no persistent watches, which costs a reconnect.
+        // The client learns here that the servers have no persistent watches, which costs a
+        // reconnect.
         drop(Cache::open(&client, "/other").unwrap());
         sleep(10 * SECOND);
         client.ensure_path(NODE).unwrap();
