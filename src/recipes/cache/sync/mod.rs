@@ -98,6 +98,9 @@ enum SyncPhase {
     /// Chooses a persistent watch if the servers may support it, and one-shot watches otherwise.
     ChooseWatches(Session),
     AddWatch(Session, WatchRequest<()>),
+    /// An old server closes the connection after it has refused the watch. This waits for a reply
+    /// on the next one, because a tree whose reading began before a reconnect is compared again.
+    AwaitReconnect(Session, TaskRequest<String>),
     /// Keeps the tree up to date until the session ends.
     Follow(Box<Follower>),
 }
@@ -164,13 +167,19 @@ impl SyncTask {
                 SyncPhase::AddWatch(session, request) => {
                     let add =
                         |watcher| op::AddWatch::with(&*sync.root, WatchMode::Recursive, watcher);
-                    SyncPhase::Follow(Box::new(match request.watch(turn, session, add)? {
-                        Ok(((), watch)) => Follower::persistent(sync, session, watch),
+                    match request.watch(turn, session, add)? {
+                        Ok(((), watch)) => {
+                            SyncPhase::Follow(Box::new(Follower::persistent(sync, session, watch)))
+                        }
                         Err(error) if error.code() == Some(Code::Unimplemented) => {
-                            Follower::one_shot(sync, session, turn)
+                            SyncPhase::AwaitReconnect(session.clone(), TaskRequest::default())
                         }
                         Err(error) => return Err(error.into()),
-                    }))
+                    }
+                }
+                SyncPhase::AwaitReconnect(session, request) => {
+                    request.sync_if_possible(turn, session)??;
+                    SyncPhase::Follow(Box::new(Follower::one_shot(sync, session, turn)))
                 }
                 SyncPhase::Follow(follower) => return follower.run(sync, turn),
             };

@@ -95,7 +95,7 @@ fn observer_reads_again() {
         let first = observer.recv().unwrap();
         sleep(5 * SECOND);
         let latest = if observer.is_fresh() { first } else { observer.recv().unwrap() };
-        latest.unwrap().identifier.into()
+        latest.unwrap().identifier
     });
 }
 
