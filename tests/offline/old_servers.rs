@@ -26,6 +26,7 @@ fn node_that_is_made_between_the_reads_of_its_halves_is_read_again() {
                 }
             }
             op::GET_CHILDREN2 => (2, 0, Out::new().strings(&[]).stat(&Stat::default()).0),
+            op::SYNC => (2, 0, Out::new().string("/").0),
             _ => (2, 0, Vec::new()),
         });
     });
