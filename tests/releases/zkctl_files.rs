@@ -132,3 +132,55 @@ fn data_of_serve_opens() {
         "#,
     );
 }
+
+#[test]
+fn directory_with_git_patterns_and_named_acls_is_read_whole() {
+    terminal("fddb9cf3").shows(
+        r#"
+        $ zkctl set -c /app/web/deep/secret kept; zkctl set -c /app/old 1; zkctl mirror -y @$TMP/directory /app
+        zkctl: /app: 2 created, 0 changed, 1 deleted
+        $ for node in $(zkctl find /app); do echo $node $(zkctl get $node) $(zkctl acl get $node); done
+        /app world:anyone:cdrwa
+        /app/only-here v-only-here ip:127.0.0.1:cdrwa
+        /app/web world:anyone:cdrwa
+        /app/web/deep world:anyone:cdrwa
+        /app/web/deep/secret kept world:anyone:cdrwa
+        /app/web/port v-web/port world:anyone:cdrwa
+        "#,
+    );
+}
+
+#[test]
+fn export_with_an_unchecked_acl_is_read_whole() {
+    terminal("fddb9cf3").shows(
+        r#"
+        $ zkctl set -c /app/web/deep/secret kept; zkctl mirror -y @$TMP/export.jsonl /app
+        zkctl: /app: 2 created, 0 changed, 0 deleted, 1 sequence counter advanced
+        $ zkctl export /app --exclude '**/secret' | diff $TMP/export.jsonl -
+        "#,
+    );
+}
+
+#[test]
+fn profiles_with_max_buffer_load() {
+    terminal("fddb9cf3").shows(
+        r#"
+        $ cd $TMP; mkdir zkctl; mv config.toml zkctl; head -c 4000000 /dev/zero >data
+        $ cd $TMP; export XDG_CONFIG_HOME=$TMP; zkctl set /a @data; zkctl -z $ZKCTL_CONNECT --profile bytes set /a @data
+        zkctl: [..] the limit is 2097152. [..]
+        zkctl: [..] the limit is 3000000. [..]
+        [2]
+        "#,
+    );
+}
+
+#[test]
+fn data_of_serve_has_the_nodes_of_its_export() {
+    terminal("fddb9cf3").shows(
+        r#"
+        $ zkctl serve --data $TMP/serve -c 'zkctl export /app --exclude "**/secret" | diff $TMP/export.jsonl -; zkctl get /app/web/deep/secret'
+        zkctl: serving on [..]
+        v-web/deep/secret
+        "#,
+    );
+}
