@@ -2,6 +2,7 @@
 //! its output and its exit codes. `terminal.rs` describes the format.
 
 mod access;
+mod ambiguity;
 mod barriers_and_counters;
 mod copies;
 mod directories;

@@ -17,8 +17,8 @@ impl AclList {
         self.0.iter().cloned()
     }
 
-    pub(crate) fn check_hashes(&self) -> Result<(), Failure> {
-        check_hashes(&self.0).map_err(Failure::usage)
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        check_acl(&self.0).map_err(Failure::usage)
     }
 
     pub(crate) fn into_entries(self) -> Vec<Acl> {
@@ -31,8 +31,69 @@ impl AclList {
     }
 }
 
+/// Refuses entries that servers accept, but that lock out the users who were meant. A node may have
+/// such an entry already, so the parser itself accepts it.
+pub(crate) fn check_acl(acl: &[Acl]) -> Result<(), String> {
+    acl.iter().try_for_each(check_single_entry)?;
+    check_hashes(acl)
+}
+
+/// Refuses an entry whose id looks like the end of one entry and the start of the next.
+pub(crate) fn check_single_entry(entry: &Acl) -> Result<(), String> {
+    let Acl { scheme, id, .. } = entry;
+    if !has_separating_comma(entry) && !has_inner_permissions(entry) {
+        return Ok(());
+    }
+    let may_be_secret = |text: &str| text.contains("digest") || text.contains("auth");
+    let single = if may_be_secret(scheme) || may_be_secret(id) {
+        "one entry with a long id".to_owned()
+    } else {
+        format!("one {scheme} entry for {id:?}")
+    };
+    Err(format!(
+        "the ACL can be read as {single}, or as several entries with a typo; write SCHEME:ID:PERMISSIONS with the letters cdrwa, and only a comma between entries"
+    ))
+}
+
+/// As in `sasl:bob:read,sasl:alice:r`. In the name of a certificate, `KEY=` follows a comma.
+fn has_separating_comma(Acl { scheme, id, .. }: &Acl) -> bool {
+    let starts_entry = |part: &str| match (scheme.as_str(), part.split_once(':')) {
+        // USER:HASH, where the user may have any name.
+        ("digest", _) => id.matches(':').nth(1).is_some(),
+        (_, Some((start, _))) => !start.contains('='),
+        ("ip" | "sasl" | "world", None) => !part.contains('='),
+        (_, None) => false,
+    };
+    scheme.contains(',') || id.split(',').skip(1).any(starts_entry)
+}
+
+/// As in `sasl:bob:r;sasl:alice:r`, where the comma is mistyped or missing.
+fn has_inner_permissions(Acl { scheme, id, .. }: &Acl) -> bool {
+    const SCHEMES: [&str; 6] = ["auth", "digest", "ip", "sasl", "world", "x509"];
+    // Between two entries, these ids get at least two colons. Alone, they have at most one.
+    if matches!(scheme.as_str(), "digest" | "sasl" | "world") && id.matches(':').nth(1).is_some() {
+        return true;
+    }
+    let is_permission = |letter| "cdrwa-".contains(letter);
+    let starts_comment = |field: &str| {
+        let rest = field.trim_start_matches(is_permission);
+        rest.len() < field.len() && rest.trim_start().starts_with(['#', ';'])
+    };
+    let ends_with_scheme = |field: &str| {
+        SCHEMES.iter().filter_map(|scheme| field.strip_suffix(scheme)).any(|before| {
+            before.trim_start_matches(is_permission).chars().nth(1).is_none()
+                || !before.ends_with(char::is_alphanumeric)
+        })
+    };
+    let Some((_, rest)) = id.split_once(':') else { return false };
+    let mut fields = rest.split(':');
+    // Users of zkCli.sh write auth:USER:PASSWORD, of which servers ignore both.
+    let is_last_comment = fields.next_back().is_some_and(starts_comment) && scheme != "auth";
+    is_last_comment || fields.any(|field| starts_comment(field) || ends_with_scheme(field))
+}
+
 /// Refuses passwords in place of their hashes: no client could match such an entry.
-pub(crate) fn check_hashes(acl: &[Acl]) -> Result<(), String> {
+fn check_hashes(acl: &[Acl]) -> Result<(), String> {
     // SHA-1, and the longer hashes that a server may be configured to use.
     let is_hash = |hash: Vec<u8>| matches!(hash.len(), 20 | 28 | 32 | 48 | 64);
     for entry in acl.iter().filter(|entry| entry.scheme == "digest") {
@@ -73,6 +134,56 @@ impl FromStr for AclList {
 #[cfg(test)]
 mod tests {
     use super::AclList;
+
+    const ENTRIES: [&str; 14] = [
+        "world:anyone:r",
+        "auth::cdrwa",
+        "auth:bob:pass,word:cdrwa",
+        "sasl:bob:rw",
+        "sasl:kafka/host.example@EXAMPLE.COM:-",
+        "digest:u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:ra",
+        "digest:Doe, Jo:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r",
+        "ip:10.0.0.0/8:cd",
+        "ip:::1:a",
+        "x509:CN=a,OU=b,O=c:rw",
+        r"x509:CN=Jo Doe, O=Acme\, Inc.:r",
+        "x509:O=system:nodes,CN=system:node:n1:r",
+        "x509:spiffe://example.org/web:r",
+        "x509:urn:li:membership:1:r",
+    ];
+
+    /// Returns the number of entries, or `None` if the text is refused.
+    fn count(text: &str) -> Option<usize> {
+        let acl: AclList = text.parse().ok()?;
+        acl.check().ok().map(|()| acl.0.len())
+    }
+
+    #[test]
+    fn acl_with_one_typo_is_refused_or_keeps_its_number_of_entries() {
+        for seed in 0..40 {
+            let mut dice = fastrand::Rng::with_seed(seed);
+            let len = dice.usize(1..5);
+            let entries: Vec<_> = (0..len).map(|_| dice.choice(ENTRIES).unwrap()).collect();
+            let text = entries.join(",");
+            assert_eq!(count(&text), Some(len), "{text}");
+            for at in 0..text.len() {
+                let any = dice.char(' '..='~').to_string();
+                for typed in ["", ",", ":", ";", " ", "=", "#", "r", "x", &any] {
+                    for rest in [&text[at..], &text[at + 1..]] {
+                        let typo = format!("{}{typed}{rest}", &text[..at]);
+                        assert!(count(&typo).is_none_or(|found| found == len), "{seed}: {typo}");
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn ids_of_other_schemes_may_have_commas_and_colons() {
+        for text in ["tls:CN=a,O=b:r", "iam:arn:aws:iam::1:role/a:r", "group:x,y:r"] {
+            assert_eq!(count(text), Some(1), "{text}");
+        }
+    }
 
     #[test]
     fn entries_are_separated_by_commas_that_ids_may_contain() {

@@ -2,7 +2,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use zookeeper_blocking::{Acl as Entry, Client, Code, Error, Version, op};
 
-use crate::acl::AclList;
+use crate::acl::{AclList, check_single_entry};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::request::{Request, Submit};
@@ -13,6 +13,9 @@ use crate::walk;
 /// An entry is SCHEME:ID:PERMISSIONS. The permissions are letters: c create children, d delete
 /// children, r read, w write, a change the ACL. Examples: world:anyone:r, auth::cdrwa (who creates
 /// the entry), digest:USER:HASH:rw, ip:10.0.0.0/8:r, sasl:USER:rw
+///
+/// Commas separate the entries, and may also be in the name of a certificate: x509:CN=a,O=b:r. An
+/// entry that can also be read as several entries with a typo is refused.
 #[derive(Args, Debug)]
 pub(crate) struct Acl {
     #[command(subcommand)]
@@ -64,13 +67,14 @@ impl Acl {
             Action::Get { path } => get(context, &path),
             Action::Set(change) => change.set(context),
             Action::Add(change) => {
-                change.acl.check_hashes()?;
+                change.acl.check()?;
                 change.apply(context, |acl, entry| {
                     acl.retain(|old| !is_same_identity(old, entry));
                     acl.push(entry.clone());
                 })
             }
             Action::Rm(change) => {
+                change.check_removal(context)?;
                 change.apply(context, |acl, entry| acl.retain(|old| !is_same_identity(old, entry)))
             }
         }
@@ -89,11 +93,23 @@ pub(crate) fn get(context: &Context, path: &str) -> Result<(), Failure> {
 
 impl Change {
     pub(crate) fn set(self, context: &Context) -> Result<(), Failure> {
-        self.acl.check_hashes()?;
+        self.acl.check()?;
         let version = self.version.map_or(Version::Any, Version::from);
         self.for_each(context, |client, path| {
             client.set_acl(path, self.acl.entries(), version).map(drop)
         })
+    }
+
+    /// An entry that can be read in two ways is clear if the node has it.
+    fn check_removal(&self, context: &Context) -> Result<(), Failure> {
+        for entry in self.acl.entries() {
+            let Err(why) = check_single_entry(&entry) else { continue };
+            let (acl, _) = context.client()?.get_acl(&context.path(&self.path))?;
+            if !acl.iter().any(|old| is_same_identity(old, &entry)) {
+                return Err(Failure::usage(why));
+            }
+        }
+        Ok(())
     }
 
     /// Applies `change` to the ACL for each given entry. Retries if another client has changed the
@@ -137,7 +153,7 @@ impl Change {
 impl Submit for Change {
     /// Replaces all entries of one node.
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
-        self.acl.check_hashes()?;
+        self.acl.check()?;
         let version = self.version.map_or(Version::Any, Version::from);
         let write = op::SetAcl::new(context.path(&self.path), self.acl.entries()).version(version);
         Request::send(context, write, Request::NO_DATA_SIZE, |_, _| Ok(()))

@@ -100,7 +100,7 @@ impl Create {
             None => create,
         };
         if let Some(acl) = &self.acl {
-            acl.check_hashes()?;
+            acl.check()?;
             create = create.acl(acl.entries());
         }
         if let Some(ttl) = self.ttl {

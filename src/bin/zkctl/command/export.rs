@@ -8,7 +8,8 @@ use crate::transfer::{Location, Purpose, SelectionArgs, export};
 ///
 /// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
 /// its ACL unless everybody may do everything, and the number of its next sequential child
-/// (counter). An ACL with a password in place of its hash is marked (unchecked_acl).
+/// (counter). An ACL that looks like a mistake, as with a password for a hash, is marked
+/// (unchecked_acl).
 ///
 /// The first line also has the version of the format, whether ACLs are in the file (has_acls), and
 /// the patterns of --exclude (excluded). The last line has the count of the nodes, but only if all

@@ -14,7 +14,7 @@ use std::path::Path;
 use zookeeper_blocking::Acl;
 
 use super::layout::{ACL, Directory, content_lines, invalid, node_file};
-use crate::acl::{AclList, check_hashes};
+use crate::acl::{AclList, check_acl};
 use crate::failure::Failure;
 use crate::text_file;
 use crate::transfer::record::same_entries;
@@ -70,7 +70,7 @@ impl DirectoryAcls {
         let parse_acl = |text: &str| {
             let acl = text.parse::<AclList>()?.into_entries();
             if matches!(purpose, Purpose::Copy | Purpose::Mirror) {
-                check_hashes(&acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+                check_acl(&acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
             }
             Ok::<_, String>(acl)
         };
@@ -81,10 +81,13 @@ impl DirectoryAcls {
                 let (name, acl) = split_exception(line).ok_or(r#"expected "NAME": ACL"#)?;
                 exceptions.insert(name, parse_acl(acl)?);
             } else {
-                own.push(line);
+                own.extend(parse_acl(line)?);
             }
         }
-        Ok(Self { own: Some(parse_acl(&own.join(","))?), exceptions })
+        if own.is_empty() {
+            return Err("the file has no ACL for its directory, such as world:anyone:r".into());
+        }
+        Ok(Self { own: Some(own), exceptions })
     }
 }
 

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize};
 use zookeeper_blocking::Acl;
 
-use crate::acl::{AclList, check_hashes};
+use crate::acl::{AclList, check_acl};
 use crate::transfer::exclude::{Exclude, MAX_EXCLUDES, Reach};
 use crate::transfer::record::{NodeKind, Origin, Record, place};
 use crate::transfer::side::Purpose;
@@ -33,7 +33,7 @@ pub(in crate::transfer) struct Line<'a> {
     data_b64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     acl: Option<String>,
-    /// The node really has this ACL, though a digest in it has no valid hash.
+    /// The node really has this ACL, though it looks like a mistake.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     unchecked_acl: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -89,7 +89,7 @@ impl<'a> Line<'a> {
             data,
             data_b64,
             acl: if record.acl == [Acl::open()] { None } else { Some(AclList::text(&record.acl)) },
-            unchecked_acl: check_hashes(&record.acl).is_err(),
+            unchecked_acl: check_acl(&record.acl).is_err(),
             container: record.kind == NodeKind::Container,
             ttl_ms: match record.kind {
                 NodeKind::Ttl(ttl) => ttl.as_millis().try_into().ok(),
@@ -179,7 +179,7 @@ impl<'a> Line<'a> {
             record.acl_origin = Origin::Stated;
         }
         if !self.unchecked_acl && purpose != Purpose::Exact {
-            check_hashes(&record.acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+            check_acl(&record.acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
         }
         if self.excluded.len() > MAX_EXCLUDES {
             return Err(format!("excluded: there may be at most {MAX_EXCLUDES} patterns"));
