@@ -187,3 +187,18 @@ fn further_fields_added_lines_and_joined_exports_are_accepted() {
         "#,
     );
 }
+
+#[test]
+fn empty_acl_from_clickhouse_keeper_is_open() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; echo '{"path":"/a","data":"","acl":"","format":1,"has_acls":true,"count":1}' >file; mkdir in; echo >in/zknode.acl
+        $ cd $TMP; for copy in file in; do zkctl cp @$copy /$copy 2>/dev/null; zkctl diff @$copy /$copy && zkctl acl get /$copy; done
+        world:anyone:cdrwa
+        world:anyone:cdrwa
+        $ cd $TMP; : >in/zknode.acl; zkctl cp @in /b
+        zkctl: in/zknode.acl: the file has no ACL [..]
+        [2]
+        "#,
+    );
+}

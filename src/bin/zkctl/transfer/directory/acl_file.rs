@@ -67,6 +67,10 @@ impl DirectoryAcls {
     }
 
     fn parse(text: &str, purpose: Purpose) -> Result<Self, String> {
+        // ClickHouse Keeper reports an open ACL as empty, and earlier releases wrote that.
+        if text == "\n" {
+            return Ok(Self::new(Some(vec![Acl::open()])));
+        }
         let parse_acl = |text: &str| {
             let acl = text.parse::<AclList>()?.into_entries();
             if matches!(purpose, Purpose::Copy | Purpose::Mirror) {

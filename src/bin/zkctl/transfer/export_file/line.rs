@@ -175,7 +175,10 @@ impl<'a> Line<'a> {
             (Some(_), Some(_)) => return Err("there are both data and data_b64".into()),
         };
         if let Some(acl) = self.acl {
-            record.acl = acl.parse::<AclList>()?.into_entries();
+            // ClickHouse Keeper reports an open ACL as empty, and earlier releases exported that.
+            if !acl.is_empty() {
+                record.acl = acl.parse::<AclList>()?.into_entries();
+            }
             record.acl_origin = Origin::Stated;
         }
         if !self.unchecked_acl && purpose != Purpose::Exact {
