@@ -21,3 +21,21 @@ fn typo_never_joins_two_entries_of_an_acl() {
         "#,
     );
 }
+
+#[test]
+fn location_of_cp_is_no_relative_path() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl import - staging:/app 2>&1 </dev/null | head -1
+        error: [..]: write --profile staging /app for the profile, or ./staging:/app for a node with this name
+        $ (for path in zk://127.0.0.1/app 127.0.0.1:2181/app zk:/app; do zkctl set -c $path 1; zkctl export $path; done; echo 'rm old:/app' | zkctl batch; zkctl import - 127.0.0.1:1/app </dev/null) 2>&1 | grep -c 'for a node with this name'
+        8
+        $ zkctl set -c ./staging:/app 1; zkctl set -c web:8080/state 1; zkctl ls /
+        staging:
+        web:8080
+        $ cd $TMP; mkdir backup; zkctl mirror /web:8080 backup/
+        zkctl: backup/: write @backup/ for the directory, or /backup for the node
+        [2]
+        "#,
+    );
+}

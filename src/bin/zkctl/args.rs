@@ -9,7 +9,7 @@ use crate::command::{self, Command};
 use crate::connection::ConnectionArgs;
 use crate::escape::Stderr;
 use crate::help::{EXIT_CODES, GLOBAL, SETTINGS, with_brief_commands};
-use crate::mistakes::{check_data, without_empty_paths};
+use crate::mistakes::{check_data, with_checked_paths};
 use crate::output::OutputArgs;
 use crate::{script, zkcli};
 
@@ -68,7 +68,7 @@ impl Args {
     /// Returns the definition of all options and commands. Of the many global options, `-h` shows
     /// only the options that name the servers, and `--help` shows all.
     pub(crate) fn definition() -> clap::Command {
-        without_empty_paths(Self::command()).mut_args(|arg| {
+        with_checked_paths(Self::command()).mut_args(|arg| {
             let names_servers = matches!(arg.get_id().as_str(), "connect" | "profile");
             let is_hidden = arg.is_global_set() && !names_servers;
             arg.hide_short_help(is_hidden)

@@ -19,7 +19,7 @@
 //! | [`existence`] | whether a node exists that the user may not read |
 //! | [`failure`], [`login_hints`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`units`], [`script`] | arguments with a syntax of their own, and lines with commands |
-//! | [`mistakes`] | refuses empty paths, and misspelt options in the place of data |
+//! | [`mistakes`] | refuses empty and ambiguous paths, and misspelt options in the place of data |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
 //! | [`request`] | commands that send one request, which a script can pipeline |
 //! | [`servers`] | queries each server of the ensemble separately |

@@ -2,20 +2,24 @@
 
 use std::ffi::OsStr;
 
-use clap::builder::NonEmptyStringValueParser;
+use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches};
 
-/// Refuses empty paths: they come from variables without a value, and would mean the root.
-pub(crate) fn without_empty_paths(command: clap::Command) -> clap::Command {
+use crate::transfer::Location;
+
+/// Refuses empty paths: they come from variables without a value, and would mean the root. Refuses
+/// the locations of `cp` too, which would be relative paths on the current servers.
+pub(crate) fn with_checked_paths(command: clap::Command) -> clap::Command {
+    let plain = |text: String| Location::check_plain_path(&text).map(|()| text);
     command
         .mut_args(|arg| match arg.get_id().as_str() {
             "path" | "paths" if arg.is_positional() => {
-                arg.value_parser(NonEmptyStringValueParser::new())
+                arg.value_parser(NonEmptyStringValueParser::new().try_map(plain))
             }
             _ => arg,
         })
-        .mut_subcommands(without_empty_paths)
+        .mut_subcommands(with_checked_paths)
 }
 
 /// Refuses a misspelt option in the place of the data, unless `--` or `--literal` marks it as data.

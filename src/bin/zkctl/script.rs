@@ -9,7 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 pub(crate) use words::{SplitError, split};
 
 use crate::failure::Failure;
-use crate::mistakes::{check_data, without_empty_paths};
+use crate::mistakes::{check_data, with_checked_paths};
 use crate::zkcli;
 
 /// The maximum number of words in a line.
@@ -36,7 +36,7 @@ pub(crate) struct Parser<T> {
 
 impl<T: clap::Parser> Parser<T> {
     pub(crate) fn new() -> Self {
-        Self { definition: without_empty_paths(T::command()), line: PhantomData }
+        Self { definition: with_checked_paths(T::command()), line: PhantomData }
     }
 
     /// Returns the command, or the help that the words ask for.

@@ -31,7 +31,7 @@ pub(crate) struct Import {
     /// The file, or - for stdin
     file: String,
 
-    /// Create the subtree here instead of at its old path
+    /// Create the subtree here instead of at its old path. For other servers, use -z or --profile
     path: Option<String>,
 
     /// Overwrite nodes that exist but differ
@@ -52,6 +52,10 @@ pub(crate) struct Import {
 
 impl Import {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        if let (Some(path), false) = (&self.path, context.is_line) {
+            Location::check_current_servers(path)
+                .map_err(|why| Failure::usage(format!("{path}: {why}")))?;
+        }
         let rules = CopyRules {
             recursive: true,
             on_conflict: if self.force { OnConflict::Overwrite } else { OnConflict::Fail },

@@ -96,6 +96,33 @@ fn other_meaning(text: &str) -> Option<String> {
 type Sides = (Box<dyn Side>, Box<dyn Target>);
 
 impl Location {
+    /// For commands that take only paths: refuses a text that `cp` takes for other servers. A node
+    /// may be named HOST:PORT, so that form counts only with ZooKeeper's ports and a path.
+    pub(crate) fn check_plain_path(text: &str) -> Result<(), String> {
+        match text.parse() {
+            Ok(Self::Servers(_))
+                if !["://", ":2181/", ":2281/"].iter().any(|it| text.contains(it)) =>
+            {
+                Ok(())
+            }
+            _ => Self::check_current_servers(text),
+        }
+    }
+
+    /// Refuses each text in which `cp` finds servers, and names both readings.
+    pub(crate) fn check_current_servers(text: &str) -> Result<(), String> {
+        let other = match text.parse() {
+            Ok(Self::Profile { name, path }) => format!("--profile {name} {path} for the profile"),
+            Ok(Self::Servers(_)) => {
+                let (servers, path) = split_servers(text);
+                format!("-z {servers} {} for these servers", absolute_path("", path))
+            }
+            Ok(Self::Here(path)) if path != text => format!("{path} for the current servers"),
+            _ => return Ok(()),
+        };
+        Err(format!("write {other}, or ./{text} for a node with this name"))
+    }
+
     /// Opens the subtree for reading.
     pub(crate) fn source(
         &self,
@@ -144,6 +171,7 @@ impl Location {
             }
             (Self::File(_) | Self::Directory(_), _) | (_, Self::Directory(_)) => {}
             _ => {
+                to.check_no_directory(context)?;
                 let (from, to) = Self::subtrees(context, from, to)?;
                 return Ok((Box::new(from), Box::new(to)));
             }
@@ -157,7 +185,22 @@ impl Location {
         Ok((source, to.target(context)?))
     }
 
-    /// The same for two subtrees of ensembles.
+    /// Refuses a new node such as `backup/`, which a shell has completed from a local directory.
+    fn check_no_directory(&self, context: &Context) -> Result<(), Failure> {
+        let Self::Here(path) = self else { return Ok(()) };
+        let looks_local = !context.is_line && !path.starts_with('/') && path.ends_with('/');
+        let node = context.path(path);
+        if looks_local
+            && text_file::expand(path).is_dir()
+            && matches!(context.client()?.exists(&node), Ok(None))
+        {
+            let why = format!("{path}: write @{path} for the directory, or {node} for the node");
+            return Err(Failure::usage(why));
+        }
+        Ok(())
+    }
+
+    /// As [`sides`](Self::sides), for two subtrees of ensembles.
     pub(super) fn subtrees(
         context: &Context,
         from: &Self,
