@@ -39,3 +39,13 @@ fn location_of_cp_is_no_relative_path() {
         "#,
     );
 }
+
+#[test]
+fn line_and_command_exclude_each_other() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl queue take -n /q -c true -- false 2>&1 | head -1
+        error: the argument '--shell <LINE>' cannot be used with [..]
+        "#,
+    );
+}

@@ -36,7 +36,7 @@ use crate::units::duration;
 #[derive(Args, Debug)]
 pub(crate) struct CommandArgs {
     /// Run this line with `sh`, instead of COMMAND
-    #[arg(short = 'c', long, value_name = "LINE")]
+    #[arg(short = 'c', long, value_name = "LINE", conflicts_with = "command")]
     shell: Option<OsString>,
 
     /// The command and its arguments; no shell reads them
