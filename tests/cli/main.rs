@@ -34,6 +34,7 @@ mod terminal;
 mod text;
 mod transfer;
 mod ui;
+mod unattended;
 mod waiting;
 mod watching;
 mod zkcli;

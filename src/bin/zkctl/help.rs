@@ -60,4 +60,8 @@ A profile's credentials go only to the hosts and ports of its `connect`, under a
 addresses. Every address of every server in use must be one of them; all loopback addresses count
 as one. no_writes holds as soon as one address is, also without the profile; a second profile with
 no_writes = false may write there. A relative path is looked for in the working directory, then
-beside config.toml. Files with settings may have up to 16 MiB.";
+beside config.toml. Files with settings may have up to 16 MiB.
+
+A signal that is ignored at the start, as under nohup, stays ignored, also in the commands that
+zkctl runs. Without /proc, that holds only for SIGHUP. If both SIGINT and SIGQUIT are ignored, as
+after & in a script, they still end zkctl.";

@@ -4,6 +4,8 @@
 //! signal ends the process immediately. A command that runs a child process gets the signals
 //! instead ([`Signals::take`]).
 
+use std::fs;
+use std::process::Command;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -51,10 +53,8 @@ impl Drop for CleanUp {
 impl Signals {
     /// Handles the signals from now on, in a thread of its own.
     pub(crate) fn start() -> Result<Self, Failure> {
-        let mut pending = signal_hook::iterator::Signals::new([
-            SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2,
-        ])
-        .map_err(|error| Failure::io("signals", error))?;
+        let mut pending = signal_hook::iterator::Signals::new(handled_signals())
+            .map_err(|error| Failure::io("signals", error))?;
         let signals = Self(Arc::default());
         let handler = signals.clone();
         thread::Builder::new()
@@ -131,6 +131,34 @@ impl Signals {
             std::process::exit(128 + signal);
         }
     }
+}
+
+/// Returns the signals that the caller has not chosen to ignore, as `nohup` does. Without a handler,
+/// a signal stays ignored in child processes too.
+fn handled_signals() -> impl Iterator<Item = i32> {
+    let mut ignored = ignored_signals();
+    // A shell ignores this pair for each `&` in a script, and scripts stop zkctl with `kill -INT`.
+    let background = mask(SIGINT) | mask(SIGQUIT);
+    if ignored & background == background {
+        ignored &= !background;
+    }
+    let all = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2];
+    all.into_iter().filter(move |signal| ignored & mask(*signal) == 0)
+}
+
+/// Returns the mask of the ignored signals. Asking `sigaction` would need unsafe code.
+fn ignored_signals() -> u128 {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    if let Some(digits) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) {
+        return u128::from_str_radix(digits.trim(), 16).unwrap_or(0);
+    }
+    // Without /proc, a child shows whether it has inherited the protection of `nohup`.
+    let probe = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).env_clear().status();
+    if probe.is_ok_and(|status| status.success()) { mask(SIGHUP) } else { 0 }
+}
+
+fn mask(signal: i32) -> u128 {
+    1 << (signal - 1)
 }
 
 /// Cleans up, and closes all clients within one [`CLOSE_TIMEOUT`]. Returns how many still existed.

@@ -1,0 +1,27 @@
+//! zkctl without a login shell: under `nohup`, cron or a service manager.
+
+use crate::terminal::Terminal;
+
+#[test]
+fn ignored_signal_stays_ignored_also_in_the_command() {
+    Terminal::new().shows(
+        r#"
+        $ nohup zkctl lock /l -c 'kill -HUP $PPID $$; echo done' </dev/null
+        done
+        $ trap '' TERM; zkctl env /l -- sh -c 'kill -TERM $$; echo done'
+        done
+        $ mkfifo $TMP/pipe; nohup zkctl batch $TMP/pipe </dev/null & exec 3>$TMP/pipe; kill -HUP $!; echo create /a >&3; exec 3>&-; wait $!
+        /a
+        "#,
+    );
+}
+
+#[test]
+fn script_stops_its_background_job_with_sigint() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl lock /l -c 'kill -INT $PPID; sleep 99' & wait $!
+        [130]
+        "#,
+    );
+}
