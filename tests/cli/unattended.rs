@@ -25,3 +25,15 @@ fn script_stops_its_background_job_with_sigint() {
         "#,
     );
 }
+
+#[test]
+fn without_a_home_there_are_no_profiles() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; touch zkctl; env -u HOME zkctl ls / && XDG_CONFIG_HOME=/dev/null zkctl ls /
+        $ env -u HOME zkctl --profile a ls /
+        zkctl: there is no profile "a", because neither $HOME nor $XDG_CONFIG_HOME is set
+        [2]
+        "#,
+    );
+}

@@ -116,14 +116,25 @@ impl Profiles {
     /// Chooses the named profile, or the default profile. Without a file and a name, there are no
     /// settings.
     pub(crate) fn load(name: Option<&str>) -> Result<Self, Failure> {
-        let path = path();
+        use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+        let Some(path) = path() else {
+            let Some(name) = name else { return Ok(Self::default()) };
+            return Err(Failure::usage(format!(
+                "there is no profile {name:?}, because neither $HOME nor $XDG_CONFIG_HOME is set"
+            )));
+        };
         let text = match text_file::read(&path) {
-            Err(Failure::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => {
+            Err(Failure::Io { error, .. }) if matches!(error.kind(), NotFound | NotADirectory) => {
                 let Some(name) = name else { return Ok(Self::default()) };
                 return Err(Failure::usage(format!(
                     "there is no profile {name:?}, because {} does not exist (zkctl --help shows one)",
                     path.display()
                 )));
+            }
+            // The file may exist, and forbid writes.
+            Err(Failure::Io { what, error }) if error.kind() == PermissionDenied => {
+                let what = format!("{what} (XDG_CONFIG_HOME=/dev/null runs without profiles)");
+                return Err(Failure::Io { what, error });
             }
             text => text?,
         };
@@ -210,10 +221,10 @@ impl Profile {
     }
 }
 
-fn path() -> PathBuf {
+fn path() -> Option<PathBuf> {
     let directory =
         |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     let directory =
         directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
-    directory.unwrap_or_default().join("zkctl/config.toml")
+    Some(directory?.join("zkctl/config.toml"))
 }
