@@ -4,9 +4,11 @@ use std::io::{BufRead, BufReader};
 use std::process::{ChildStdout, Stdio};
 use std::time::Duration;
 
+use zookeeper_blocking::{Client, Version};
+
 use crate::support::process::signal;
 use crate::support::server::{Server, Ward};
-use crate::support::wait::eventually_some;
+use crate::support::wait::{eventually, eventually_some};
 use crate::terminal::Terminal;
 
 /// A `zkctl watch` that runs, and what it prints.
@@ -125,4 +127,15 @@ fn command_is_restarted_at_each_change() {
         [127]
         ",
     );
+}
+
+#[test]
+fn command_runs_although_the_changes_never_pause() {
+    let terminal = Terminal::new();
+    let client = Client::connect(&terminal.chroot.connect_string()).expect("a session");
+    let _watch = Watch::start(&terminal, "/ --debounce 500ms -c 'touch $TMP/ran'");
+    eventually("the command runs", Duration::from_secs(30), || {
+        client.set_data("/", "beat", Version::Any).expect("a write");
+        terminal.directory.join("ran").exists()
+    });
 }

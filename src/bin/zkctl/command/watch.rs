@@ -1,3 +1,4 @@
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::thread;
@@ -24,9 +25,10 @@ use crate::units::duration;
 /// last run from stdin, as lines of JSON. There is one command at a time, and zkctl goes on if it
 /// fails.
 ///
-/// Of several changes to one node in quick succession, only the last may be reported. zkctl keeps a
-/// copy of the subtree in memory. It runs until it is stopped; `zkctl wait` ends when a node has a
-/// certain value.
+/// Of several changes to one node in quick succession, only the last may be reported. If more than
+/// 16 MiB of changes wait for the command, it gets only the last for each node, and may miss nodes
+/// that came and went. zkctl keeps a copy of the subtree in memory. It runs until it is stopped;
+/// `zkctl wait` ends when a node has a certain value.
 #[derive(Args, Debug)]
 pub(crate) struct Watch {
     /// The node at the top; it need not exist yet
@@ -40,7 +42,8 @@ pub(crate) struct Watch {
     #[arg(short, long)]
     data: bool,
 
-    /// Run the command when there was no change for this long
+    /// Run the command when there was no change for this long. If the changes go on, run it after
+    /// ten times as long, or after 5s if that is longer
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "100ms")]
     debounce: Duration,
 
@@ -114,12 +117,16 @@ impl Watch {
         &self,
         context: &Context,
         command: &[OsString],
-        mut pending: Vec<NodeEvent>,
+        existing: Vec<NodeEvent>,
         events: CacheEvents,
     ) -> Result<(), Failure> {
         let signals = context.signals.take();
         let changes = forward(events)?;
         let mut start_at = if self.initial || self.restart { Some(Instant::now()) } else { None };
+        let mut pending = PendingEvents::default();
+        existing.into_iter().for_each(|event| pending.push(event));
+        let longest_wait = self.debounce.saturating_mul(10).max(MIN_LONGEST_WAIT);
+        let mut first_change = None;
         let mut running: Option<Processes> = None;
         loop {
             let can_start = running.is_none() || self.restart;
@@ -133,16 +140,21 @@ impl Watch {
                     // An error is the last message.
                     let Ok(change) = change else { return Ok(()) };
                     pending.push(change?);
-                    start_at = Instant::now().checked_add(self.debounce);
+                    let now = Instant::now();
+                    let waited = now - *first_change.get_or_insert(now);
+                    let delay = self.debounce.min(longest_wait.saturating_sub(waited));
+                    start_at = now.checked_add(delay);
                 }
                 recv(start) -> _ => {
                     if let Some(mut running) = running.take() {
                         running.end(Instant::now() + KILL_TIMEOUT, &never());
                     }
-                    let variables = pending.last().map(NodeEvent::variables).unwrap_or_default();
-                    let input = pending.drain(..).flat_map(|change| change.json()).collect();
+                    let events = std::mem::take(&mut pending).events;
+                    let variables = events.last().map(NodeEvent::variables).unwrap_or_default();
+                    let input = events.into_iter().flat_map(|change| change.json()).collect();
                     running = Some(Processes::start(context, command, &variables, Some(input))?);
                     start_at = None;
+                    first_change = None;
                 }
                 recv(ended) -> _ => {
                     let Some(mut last) = running.take() else { continue };
@@ -158,6 +170,52 @@ impl Watch {
                 },
             }
         }
+    }
+}
+
+/// The changes that wait for the next run of the command.
+#[derive(Default)]
+struct PendingEvents {
+    events: Vec<NodeEvent>,
+    /// The size of the events that the last coalescing has kept, and of the events since.
+    kept_bytes: usize,
+    new_bytes: usize,
+}
+
+impl PendingEvents {
+    fn push(&mut self, event: NodeEvent) {
+        if self.new_bytes > self.kept_bytes.max(MAX_PENDING_BYTES) {
+            self.coalesce();
+        }
+        self.new_bytes += event.size();
+        self.events.push(event);
+    }
+
+    /// Keeps one event for each node. A node that still exists keeps its first position, after its
+    /// parent, and a deleted node its last position.
+    fn coalesce(&mut self) {
+        let mut kept: Vec<Option<NodeEvent>> = Vec::new();
+        let mut positions = HashMap::new();
+        let mut created = HashSet::new();
+        for event in self.events.drain(..) {
+            let position = positions.get(&event.path).copied();
+            match position.and_then(|position: usize| kept.get_mut(position)) {
+                Some(Some(earlier)) if event.event == "changed" => {
+                    earlier.node = event.node;
+                    continue;
+                }
+                Some(earlier) => *earlier = None,
+                None if event.event == "created" => _ = created.insert(Arc::clone(&event.path)),
+                None => {}
+            }
+            if event.event != "deleted" || !created.contains(&event.path) {
+                positions.insert(Arc::clone(&event.path), kept.len());
+                kept.push(Some(event));
+            }
+        }
+        self.events.extend(kept.into_iter().flatten());
+        self.kept_bytes = self.events.iter().map(NodeEvent::size).sum();
+        self.new_bytes = 0;
     }
 }
 
@@ -185,6 +243,10 @@ impl NodeEvent {
             _ => return None,
         };
         Some(Self { event, path, node })
+    }
+
+    fn size(&self) -> usize {
+        size_of::<Self>() + size_of::<NodeData>() + self.path.len() + self.node.data.len()
     }
 
     fn record(&self) -> EventRecord<'_> {
@@ -217,5 +279,41 @@ impl NodeEvent {
             ("ZKCTL_PATH", self.path.to_string()),
             ("ZKCTL_ZXID", format!("{:#x}", self.node.stat.mzxid)),
         ]
+    }
+}
+
+/// With a short debounce, a burst such as an import still causes only one run.
+const MIN_LONGEST_WAIT: Duration = Duration::from_secs(5);
+const MAX_PENDING_BYTES: usize = 16 << 20;
+
+#[cfg(test)]
+mod tests {
+    use zookeeper_blocking::testing::Server;
+    use zookeeper_blocking::{Client, CreateMode};
+
+    use super::*;
+
+    #[test]
+    fn pending_events_stay_bounded_and_keep_each_lasting_change() {
+        let server = Server::start().unwrap();
+        let client = Client::connect(&server.connect_string()).unwrap();
+        client.create("/large", vec![0; 200_000], CreateMode::Persistent).unwrap();
+        let node = Cache::open(&client, "/large").unwrap().get("/large").unwrap();
+        let mut pending = PendingEvents::default();
+        let mut push = |event, path: &str| {
+            pending.push(NodeEvent { event, path: path.into(), node: Arc::clone(&node) });
+            assert!(pending.events.len() < 100);
+        };
+        push("changed", "/old");
+        push("created", "/beat");
+        push("deleted", "/old");
+        for job in 0..1000 {
+            push("created", &format!("/{job}"));
+            push("changed", "/beat");
+            push("deleted", &format!("/{job}"));
+        }
+        pending.coalesce();
+        let kept: Vec<_> = pending.events.iter().map(|it| (it.event, &*it.path)).collect();
+        assert_eq!(kept, [("created", "/beat"), ("deleted", "/old")]);
     }
 }
