@@ -48,23 +48,17 @@ impl Directory {
         Ok(real.unwrap_or(path))
     }
 
-    /// Returns the files with this name above the root, the nearest first. Files and directories of
-    /// other users, such as /tmp, do not count.
+    /// Returns the files with this name above the root, the nearest first.
     pub(super) fn files_above(&self, name: &str) -> Result<Vec<FileAbove>, Failure> {
         let root = self.real_path()?;
-        let mut owner = None;
         let mut path_to_root = String::new();
         let mut files = Vec::new();
         for directory in root.ancestors() {
-            if let Ok(uid) = directory.metadata().map(|metadata| metadata.uid()) {
-                if *owner.get_or_insert(uid) != uid {
-                    break;
-                }
-                let is_owned = directory.join(name).metadata().is_ok_and(|file| file.uid() == uid);
-                if is_owned && directory != root {
-                    let path_to_root = path_to_root.clone();
-                    files.push(FileAbove { directory: directory.to_owned(), path_to_root });
-                }
+            let file = directory.join(name);
+            if directory != root && file.symlink_metadata().is_ok() {
+                check_owner(&file, directory, &root)?;
+                let path_to_root = path_to_root.clone();
+                files.push(FileAbove { directory: directory.to_owned(), path_to_root });
             }
             let file_name = directory.file_name().unwrap_or_default().to_string_lossy();
             path_to_root = format!("/{}{path_to_root}", node_name(&file_name).unwrap_or(GIT));
@@ -84,6 +78,23 @@ impl Directory {
         }
         place
     }
+}
+
+/// Refuses a stranger's file in a sticky directory, such as /tmp. A user who can add a file to any
+/// other directory can also replace all that is below it, so the owner does not matter there.
+fn check_owner(file: &Path, directory: &Path, root: &Path) -> Result<(), Failure> {
+    const STICKY: u32 = 0o1000;
+    let owner = file.symlink_metadata().map_err(at(file))?.uid();
+    let is_trusted = directory.metadata().map_err(at(directory))?.mode() & STICKY == 0
+        || owner == rustix::process::geteuid().as_raw()
+        || root.ancestors().any(|above| above.metadata().is_ok_and(|it| it.uid() == owner));
+    if is_trusted {
+        return Ok(());
+    }
+    Err(invalid(
+        file,
+        "this would apply, but belongs to another user of a shared directory; remove it, or use a directory elsewhere",
+    ))
 }
 
 pub(super) fn list(directory: &Path) -> Result<Vec<fs::DirEntry>, Failure> {
