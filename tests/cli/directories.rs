@@ -273,3 +273,26 @@ fn link_into_the_files_of_git_is_not_followed() {
         "#,
     );
 }
+
+#[test]
+fn incomplete_directory_is_named_by_each_command() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir -p half/a; touch half/a/{x,zknode.incomplete}; zkctl cp -r @half /one
+        zkctl: [..]/half/a/zknode.incomplete: the directory is incomplete: a copy to it has not finished
+        zkctl: /one: 3 created, 0 changed, 0 deleted
+        $ cd $TMP; (zkctl mirror -n @half /two; zkctl mirror @half /two; zkctl diff @half /two; zkctl diff /two @half; zkctl mirror @half /) 2>&1 | grep -c zknode.incomplete
+        5
+        "#,
+    );
+}
+
+#[test]
+fn copy_of_one_node_leaves_a_whole_directory_whole() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/x 1; (zkctl cp -r /a @whole/; zkctl set /a new; zkctl cp -f /a @whole; zkctl cp /a @part/; zkctl cp /a @part) 2>/dev/null; ls */zknode.incomplete
+        part/zknode.incomplete
+        "#,
+    );
+}

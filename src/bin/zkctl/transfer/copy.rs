@@ -64,10 +64,13 @@ pub(crate) fn copy(
     rules: CopyRules,
 ) -> Result<Summary, Failure> {
     let selection = Selection::new(context, selection, rules.recursive, source, target.side())?;
-    let is_source_complete = rules.recursive && is_complete(context, source, &selection)?;
+    let completeness = source.completeness();
+    let is_source_complete =
+        rules.recursive && is_complete(context, source, &completeness, &selection)?;
     let root = target.side().root();
     let job = CopyJob { context, source, target, root, selection, rules, is_source_complete };
-    let max_deletions = job.confirm_deletions()?;
+    let max_deletions = job.confirm_deletions(&completeness)?;
+    completeness.note_mark(context)?;
     let summary = if rules.args.dry_run { job.list()? } else { job.write(max_deletions)? };
     if rules.recursive {
         job.selection.note_unmatched(context)?;
@@ -81,11 +84,12 @@ pub(crate) fn copy(
 fn is_complete(
     context: &Context,
     source: &dyn Side,
+    completeness: &Completeness,
     selection: &Selection,
 ) -> Result<bool, Failure> {
-    match source.completeness() {
+    match completeness {
         Completeness::Complete => Ok(true),
-        Completeness::Incomplete => Ok(false),
+        Completeness::Incomplete | Completeness::Marked(_) => Ok(false),
         Completeness::CompleteUnlessEmpty => {
             for step in Plan::new(context, source, &EmptySide, selection, Goal::Merge)? {
                 if matches!(step?, Step::Create(new) if is_content(&new)) {
@@ -116,7 +120,7 @@ struct CopyJob<'a> {
 
 impl CopyJob<'_> {
     /// Refuses or asks if nodes would be deleted. Returns how many nodes may be deleted.
-    fn confirm_deletions(&self) -> Result<usize, Failure> {
+    fn confirm_deletions(&self, completeness: &Completeness) -> Result<usize, Failure> {
         let OnSurplus::Delete { ask, if_incomplete } = self.rules.on_surplus else { return Ok(0) };
         let must_ask = ask && !self.rules.args.dry_run;
         let may_delete = if_incomplete || self.is_source_complete;
@@ -130,8 +134,12 @@ impl CopyJob<'_> {
         let root = self.root;
         let to_delete = counted(deleted, "node");
         if !may_delete {
+            let mark = match completeness {
+                Completeness::Marked(file) => format!(" (see {file})"),
+                _ => String::new(),
+            };
             return Err(Failure::usage(format!(
-                "this would delete {to_delete} of {root} by an incomplete source; --allow-incomplete does it, and `cp -rf` copies without deleting"
+                "this would delete {to_delete} of {root} by an incomplete source{mark}; --allow-incomplete does it, and `cp -rf` copies without deleting"
             )));
         }
         let to_change = counted(changed, "node");
@@ -199,7 +207,13 @@ impl CopyJob<'_> {
                 return Err(failure);
             }
         };
-        let ending = if self.is_source_complete { Ending::Complete } else { Ending::Partial };
+        let ending = if self.is_source_complete {
+            Ending::Complete
+        } else if self.rules.recursive {
+            Ending::Partial
+        } else {
+            Ending::RootOnly
+        };
         writer.finish(self.context, ending, &mut summary)?;
         Ok(summary)
     }

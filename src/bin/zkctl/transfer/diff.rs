@@ -19,6 +19,8 @@ pub(crate) fn diff(
     values: bool,
 ) -> Result<(), Failure> {
     let selection = Selection::new(context, selection, true, first, second)?;
+    first.completeness().note_mark(context)?;
+    second.completeness().note_mark(context)?;
     let mut listing = Listing::new(context, first.root(), ListingStyle::Diff { values });
     let mut report = SkipReport::new(context);
     let mut spared = 0;

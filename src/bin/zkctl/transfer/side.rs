@@ -36,12 +36,24 @@ pub(crate) enum Purpose {
 }
 
 /// Whether the absence of a node from a source is a reason to delete it at the target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Completeness {
     Complete,
     /// An empty directory is more likely a new repository, or a volume that is not mounted.
     CompleteUnlessEmpty,
+    /// The side has reported why, when it was opened.
     Incomplete,
+    /// A copy to the side has not finished, as this file shows.
+    Marked(String),
+}
+
+impl Completeness {
+    pub(super) fn note_mark(&self, context: &Context) -> Result<(), Failure> {
+        let Self::Marked(file) = self else { return Ok(()) };
+        context.note(format_args!(
+            "{file}: the directory is incomplete: a copy to it has not finished"
+        ))
+    }
 }
 
 /// The patterns that a side stores outside of its records: at its root or above it.
@@ -158,7 +170,9 @@ pub(crate) trait Writer {
 pub(crate) enum Ending {
     /// After all steps for a complete source.
     Complete,
-    /// After all steps, but the source or the scope lacks nodes.
+    /// After all steps, but the source lacks nodes.
     Partial,
+    /// After the step of a copy without `--recursive`.
+    RootOnly,
     Failed,
 }

@@ -45,14 +45,21 @@ impl Side for DirectorySide {
 
     fn completeness(&self) -> Completeness {
         let Ok(root) = self.directory.real_path() else { return Completeness::Incomplete };
-        let is_marked = |directory: &Path| directory.join(INCOMPLETE).exists();
-        if root.ancestors().any(is_marked) {
-            return Completeness::Incomplete;
+        let mark_of = |directory: &Path| {
+            let file = directory.join(INCOMPLETE);
+            if file.exists() {
+                Some(Completeness::Marked(file.display().to_string()))
+            } else {
+                None
+            }
+        };
+        if let Some(mark) = root.ancestors().find_map(mark_of) {
+            return mark;
         }
         let mut directories = vec![root.clone()];
         while let Some(directory) = directories.pop() {
-            if is_marked(&directory) {
-                return Completeness::Incomplete;
+            if let Some(mark) = mark_of(&directory) {
+                return mark;
             }
             // The plan skips a directory that cannot be listed.
             for file in list(&directory).unwrap_or_default() {

@@ -40,6 +40,8 @@ pub(super) struct DirectoryWriter<'a> {
     excluded_file: Option<PathBuf>,
     /// Whether a node of the source could not be copied.
     lacks_nodes: bool,
+    /// Whether the directory is whole without a copy of the root's children.
+    needs_only_root: bool,
 }
 
 /// A node whose children may still follow.
@@ -85,6 +87,7 @@ impl<'a> DirectoryWriter<'a> {
             links: Vec::new(),
             excluded_file: None,
             lacks_nodes: false,
+            needs_only_root: !directory.path.join(INCOMPLETE).exists(),
         })
     }
 
@@ -92,6 +95,7 @@ impl<'a> DirectoryWriter<'a> {
         if let Some(parent) = self.open.last().filter(|parent| parent.copied_children == 0) {
             self.files.make_directory(&parent.place)?;
         }
+        self.needs_only_root &= !new.has_children;
         let mut node = self.enter(new);
         node.want_acl(new.stated_acl());
         node.acl_file = node.wanted_acl_file();
@@ -289,7 +293,9 @@ impl Writer for DirectoryWriter<'_> {
                 context.report(&invalid(link, &why))?;
             }
         }
-        if ending != Ending::Complete || self.lacks_nodes {
+        let is_whole =
+            ending == Ending::Complete || (ending == Ending::RootOnly && self.needs_only_root);
+        if !is_whole || self.lacks_nodes {
             return Ok(());
         }
         match self.goal {
