@@ -99,3 +99,24 @@ fn pattern_of_an_export_hides_no_line_of_its_file() {
         "#,
     );
 }
+
+#[test]
+fn file_that_a_stored_pattern_keeps_outdated_is_named() {
+    terminal_with_secrets().shows(
+        r#"
+        $ cd $TMP; (zkctl mirror /t @out/; zkctl mirror /t @out --exclude a) 2>/dev/null; zkctl mirror /t @out
+        zkctl: out: 1 node left out by zknode.exclude
+        zkctl: out: 0 created, 0 changed, 0 deleted
+        $ cd $TMP; zkctl set /t/a/b/secret 2; zkctl set /t/keep 2; zkctl mirror /t @out
+        zkctl: out/a/b/secret: outdated, since zknode.exclude leaves it out; [..]
+        zkctl: out: 1 node left out by zknode.exclude
+        zkctl: out: 0 created, 1 changed, 0 deleted
+        [4]
+        $ cd $TMP; zkctl diff /t @out
+        ~ /t/a/b/secret (data)
+        [1]
+        $ cd $TMP; zkctl mirror /t @out --exclude a 2>/dev/null && cat out/a/b/secret
+        1
+        "#,
+    );
+}

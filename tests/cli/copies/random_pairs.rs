@@ -96,6 +96,9 @@ impl Case<'_> {
         if target == Kind::Directory && self.dice.bool() {
             options.extend(self.add_foreign_files(&part, is_mirror));
         }
+        if target == Kind::Directory {
+            options.extend(self.exclude_earlier_files(&part));
+        }
         let mut sides =
             vec![self.location(source, "from", &part), self.location(target, "to", &part)];
         sides.extend(options);
@@ -219,6 +222,13 @@ impl Case<'_> {
             }
         }
         options
+    }
+
+    /// Returns options for the excluded files that the target has, which would be named as outdated.
+    fn exclude_earlier_files(&self, root: &str) -> Vec<String> {
+        let files = self.snapshot(Kind::Directory, "to").into_keys();
+        let excluded = files.filter(|path| is_inside(path, root) && self.is_excluded(path));
+        excluded.map(|path| format!("--exclude=.{}", literal(&path[root.len()..]))).collect()
     }
 
     /// Adds the files of a repository. Returns the options with which a mirror leaves them alone.

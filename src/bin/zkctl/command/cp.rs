@@ -42,6 +42,8 @@ use crate::transfer::{
 /// They hold for each later copy from or to any part of it. Add the files that are no nodes, such as
 /// README.md; write :(glob) before a pattern with **, [^ or a backslash. To include a node again,
 /// delete its lines (a whole path has two), and copy to the directory before you mirror from it.
+/// If the directory has a file for such a node, and its data differs, the copy names it as outdated
+/// and exits with 4, unless --exclude leaves it out too. The file is neither written nor restored.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

@@ -300,6 +300,10 @@ impl<'a> CopyReport<'a> {
                 context
                     .note(format_args!("{path}: stays different ({})", kept.names().join(", ")))?;
             }
+            Step::Skip { path, reason: SkipReason::Outdated, .. } => {
+                let why = "outdated, since zknode.exclude leaves it out; delete its pattern there to update it, or add --exclude to keep it";
+                context.report(&self.job.exists(path, why))?;
+            }
             Step::Skip { path, reason: SkipReason::Occupied, .. } => {
                 context.report(&self.job.exists(path, "an ephemeral node is in the way"))?;
             }

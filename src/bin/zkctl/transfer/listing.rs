@@ -69,6 +69,9 @@ impl<'a> Listing<'a> {
             Step::Create(_) | Step::Skip { reason: SkipReason::Occupied, .. } if is_diff => {
                 self.print(Sign::Removed, step.path(), Vec::new(), "")
             }
+            Step::Skip { path, reason: SkipReason::Outdated, .. } if is_diff => {
+                self.print(Sign::Changed, path, vec!["data"], " (data)")
+            }
             Step::Create(new) => self.print(Sign::Added, &new.path, Vec::new(), ""),
             Step::Update(update) if update.changed.any() => self.print_update(update),
             Step::Surplus(path) => {

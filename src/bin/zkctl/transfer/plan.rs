@@ -22,6 +22,8 @@ pub(super) struct Plan<'a> {
     goal: Goal,
     /// The surplus nodes above the current path, the innermost last.
     surplus: Vec<SurplusNode>,
+    /// The last excluded subtree that is searched for outdated nodes.
+    searched: Option<String>,
     ready: VecDeque<Step>,
 }
 
@@ -50,6 +52,7 @@ impl<'a> Plan<'a> {
             scope: selection.scope,
             goal,
             surplus: Vec::new(),
+            searched: None,
             ready: VecDeque::new(),
         })
     }
@@ -71,10 +74,34 @@ impl<'a> Plan<'a> {
         self.leave_surplus(Some(path));
         let presence = Presence { source: new.is_some(), target: old.is_some() };
         match self.filter.excludes(path, presence) {
+            Some(SkipReason::ExcludedBy(Role::Target)) => {
+                self.find_outdated(path.to_owned(), old, new)
+            }
             Some(reason) => self.skip(path.to_owned(), reason, presence.source),
             None => self.compare(old, new)?,
         }
         Ok(true)
+    }
+
+    /// Skips a path that only the target excludes. If the target has the node anyway, it looks like
+    /// a copy, so it is compared. It is never written: it may stand in for a secret.
+    fn find_outdated(&mut self, path: String, old: Option<Entry>, new: Option<Entry>) {
+        let is_top = !self.searched.as_ref().is_some_and(|top| is_below(&path, top));
+        // An excluded subtree counts once.
+        let is_in_source = is_top && new.is_some();
+        let mut reason = SkipReason::ExcludedBy(Role::Target);
+        let (Some(Entry::Node(old)), Some(Entry::Node(new))) = (old, new) else {
+            return self.skip(path, reason, is_in_source);
+        };
+        self.filter.enter(&path, &new.excludes, &[]);
+        let is_only_parent = old.has_children && old.bytes().is_empty();
+        if new.data_origin == Origin::Stated && new.bytes() != old.bytes() && !is_only_parent {
+            reason = SkipReason::Outdated;
+        }
+        if is_top {
+            self.searched = Some(path.clone());
+        }
+        self.ready.push_back(Step::Skip { path, reason, is_in_source });
     }
 
     /// Adds the steps for the entries of both sides at one selected path.

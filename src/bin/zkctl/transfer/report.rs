@@ -25,7 +25,7 @@ impl<'a> SkipReport<'a> {
             SkipReason::Ephemeral(Role::Target) | SkipReason::Occupied => {
                 self.ephemeral_in_target += 1;
             }
-            SkipReason::Excluded | SkipReason::ExcludedBy(_) => {}
+            SkipReason::Excluded | SkipReason::ExcludedBy(_) | SkipReason::Outdated => {}
         }
         Ok(())
     }

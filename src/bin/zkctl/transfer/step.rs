@@ -52,6 +52,8 @@ pub(crate) enum SkipReason {
     Excluded,
     /// By a pattern that this side stores.
     ExcludedBy(Role),
+    /// By a pattern that only the target stores, although the target has the node with other data.
+    Outdated,
     Ephemeral(Role),
     /// The target has an ephemeral node where the source has a persistent node.
     Occupied,
