@@ -296,3 +296,19 @@ fn copy_of_one_node_leaves_a_whole_directory_whole() {
         "#,
     );
 }
+
+#[test]
+fn diff_lists_what_a_mirror_would_leave() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/x 1; zkctl mirror /a @out/ 2>/dev/null; zkctl set -c /a/new 1; zkctl lock /a/new/lock -- zkctl diff @out /a 2>/dev/null
+        + out/new
+        [1]
+        $ cd $TMP; zkctl rm -r /a/new; zkctl acl set /a/x world:anyone:ra; zkctl diff --no-acl @out /a && zkctl diff @out /a
+        ~ out/x (acl)
+        [1]
+        $ cd $TMP; zkctl acl set /a world:anyone:ra; zkctl diff @out /a
+        zkctl: out: 2 ACLs not compared, since there is no zknode.acl
+        "#,
+    );
+}

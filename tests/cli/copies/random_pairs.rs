@@ -119,11 +119,13 @@ impl Case<'_> {
             .filter(|(path, _)| is_inside(path, &part) && !self.is_excluded(path))
             .collect();
         // `cp` leaves the data of a node whose directory has no file for it.
-        let mut kept = 0;
+        let mut kept = Vec::new();
         for (path, node) in wanted.iter_mut().filter(|(_, node)| !is_mirror && node.data.is_none())
         {
             node.data = before.get(path).and_then(|old| old.data.clone());
-            kept += usize::from(!node.bytes().is_empty());
+            if !node.bytes().is_empty() {
+                kept.push(path.clone());
+            }
         }
         let may_be_deleted =
             |path: &str| is_mirror && is_inside(path, &part) && !self.is_excluded(path);
@@ -133,12 +135,19 @@ impl Case<'_> {
 
         let diff = self.zkctl(&["diff"], &sides);
         let differences = String::from_utf8_lossy(&diff.stdout);
-        let is_clean = if is_mirror {
-            diff.status.success()
-        } else {
-            let remaining = differences.lines().filter(|line| !line.starts_with('+'));
-            remaining.count() == kept && diff.status.code() < Some(2)
+        // No copy deletes the parent of an excluded node, or sets an ACL that the source lacks.
+        let is_open = |path: &str| after[path].acl_or_open() == "world:anyone:cdrwa";
+        let differs = |path: &&String| {
+            kept.contains(*path)
+                || (wanted[*path].acl.is_none() && is_open(&part) && !is_open(path))
         };
+        let changed = wanted.keys().filter(differs).count();
+        let surplus =
+            after.keys().filter(|path| may_be_deleted(path) && !wanted.contains_key(*path));
+        let surplus = surplus.filter(|path| !after[*path].bytes().is_empty()).count();
+        let remaining = differences.lines().filter(|line| is_mirror || !line.starts_with('+'));
+        let is_clean = remaining.count() == changed + surplus
+            && diff.status.code() == Some((!differences.is_empty()).into());
         ensure!(is_clean, "diff is not clean: {differences:.100}");
         let said = String::from_utf8(run(self, &[])?.stderr).expect("text");
         ensure!(said.ends_with(": 0 created, 0 changed, 0 deleted\n"), "a second run: {said}");

@@ -8,11 +8,14 @@ use crate::transfer::{Location, Purpose, SelectionArgs, diff};
 ///
 /// FIRST and SECOND are as for `cp`, so that an ensemble can be compared with another one, an
 /// export or a directory. Nodes with - are only in the first, those with + only in the second, and
-/// those with ~ differ. `mirror -n --exact FIRST SECOND` lists the same nodes, with + and - swapped.
+/// those with ~ differ.
 ///
-/// So these are not compared: ephemeral nodes, sequence counters, and ACLs of which FIRST knows
-/// nothing, as in a directory without zknode.acl. A node that only SECOND has is not listed if it
-/// has excluded or ephemeral nodes below it.
+/// Ephemeral nodes and sequence counters are not compared. A node without data that only SECOND has
+/// is not listed if it has excluded or ephemeral nodes below it.
+///
+/// In a directory, a node without a zknode.acl above it counts as open. But if the directory is
+/// FIRST, and the root of SECOND is not open, such ACLs are not compared, and a note says so. Add
+/// zknode.acl to compare them all, or --no-acl to compare none.
 #[derive(Args, Debug)]
 pub(crate) struct Diff {
     /// /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

@@ -228,7 +228,7 @@ impl CopyJob<'_> {
         let ended = plan.and_then(|mut plan| {
             plan.try_for_each(|step| {
                 let step = step?;
-                if !matches!(step, Step::Delete(_) | Step::Spare(_)) {
+                if !matches!(step, Step::Delete(_) | Step::Spare { .. }) {
                     progress.add(1);
                 }
                 take(step)

@@ -1,16 +1,19 @@
 //! Prints the plan of a mirror as the difference of its two sides.
 
+use zookeeper_blocking::Acl;
+
 use super::listing::{Listing, ListingStyle};
 use super::plan::Plan;
+use super::record::{Origin, same_entries};
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
 use super::side::Side;
-use super::step::{Goal, Step};
+use super::step::{Goal, Step, Update};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::counted;
 
-/// Fails with [`Failure::No`] if a mirror of `first` would change `second`.
+/// Fails with [`Failure::No`] if the sides differ.
 pub(crate) fn diff(
     context: &Context,
     first: &dyn Side,
@@ -24,11 +27,17 @@ pub(crate) fn diff(
     let mut listing = Listing::new(context, first.root(), ListingStyle::Diff { values });
     let mut report = SkipReport::new(context);
     let mut spared = 0;
+    let mut unstated = UnstatedAcls::default();
     for step in Plan::new(context, first, second, &selection, Goal::Mirror)? {
-        let step = step?;
+        let mut step = step?;
+        if let Step::Update(update) = &mut step {
+            if selection.scope.acl && first.omits_open_acls() {
+                unstated.compare(update);
+            }
+        }
         report.add(&step)?;
         listing.add(&step)?;
-        if let Step::Spare(_) = step {
+        if let Step::Spare { has_data: false, .. } = step {
             spared += 1;
         }
     }
@@ -39,5 +48,36 @@ pub(crate) fn diff(
         let parents = counted(spared, "parent");
         context.note(format_args!("{root}: only here, {parents} of what is left out"))?;
     }
+    if unstated.not_compared > 0 {
+        let root = first.root();
+        let acls = counted(unstated.not_compared, "ACL");
+        context.note(format_args!("{root}: {acls} not compared, since there is no zknode.acl"))?;
+    }
     if listing.is_empty() { Ok(()) } else { Err(Failure::No) }
+}
+
+/// A directory without `zknode.acl` is a copy of open nodes, or has only the data of a protected
+/// subtree. The root of the other side tells which.
+#[derive(Default)]
+struct UnstatedAcls {
+    is_root_open: bool,
+    not_compared: usize,
+}
+
+impl UnstatedAcls {
+    fn compare(&mut self, Update { old, new, changed, .. }: &mut Update) {
+        let is_open = same_entries(&old.acl, &[Acl::open()]);
+        if old.path.is_empty() {
+            self.is_root_open = is_open;
+        }
+        if is_open || new.acl_origin != Origin::Unknown {
+            return;
+        }
+        if self.is_root_open {
+            new.acl = vec![Acl::open()];
+            changed.acl = true;
+        } else {
+            self.not_compared += 1;
+        }
+    }
 }

@@ -79,7 +79,8 @@ impl<'a> Listing<'a> {
                 self.surplus.push(path)
             }
             Step::Delete(_) => self.count_decision(),
-            Step::Spare(path) => {
+            Step::Spare { has_data: true, .. } if is_diff => self.count_decision(),
+            Step::Spare { path, .. } => {
                 self.spared.insert(path.clone());
                 self.count_decision()
             }

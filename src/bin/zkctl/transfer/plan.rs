@@ -34,6 +34,7 @@ struct Cursor<'a> {
 
 struct SurplusNode {
     path: String,
+    has_data: bool,
     is_spared: bool,
 }
 
@@ -205,7 +206,11 @@ impl<'a> Plan<'a> {
         if let Err(failure) = self.target.side.check_delete(&old.path) {
             return self.skip(old.path, SkipReason::Failed(failure), false);
         }
-        self.surplus.push(SurplusNode { path: old.path.clone(), is_spared: false });
+        self.surplus.push(SurplusNode {
+            path: old.path.clone(),
+            has_data: !old.bytes().is_empty(),
+            is_spared: false,
+        });
         self.ready.push_back(Step::Surplus(old.path));
     }
 
@@ -217,7 +222,7 @@ impl<'a> Plan<'a> {
             }
             if node.is_spared {
                 self.spare_parent();
-                self.ready.push_back(Step::Spare(node.path));
+                self.ready.push_back(Step::Spare { path: node.path, has_data: node.has_data });
             } else {
                 self.ready.push_back(Step::Delete(node.path));
             }

@@ -79,6 +79,11 @@ pub(crate) trait Side {
         true
     }
 
+    /// Whether a copy of open nodes to this side states no ACLs.
+    fn omits_open_acls(&self) -> bool {
+        false
+    }
+
     fn completeness(&self) -> Completeness {
         Completeness::Complete
     }

@@ -21,7 +21,10 @@ pub(crate) enum Step {
     Surplus(String),
     Delete(String),
     /// A surplus node stays, because something below it stays.
-    Spare(String),
+    Spare {
+        path: String,
+        has_data: bool,
+    },
     /// Nothing at this path is written, and nothing below it unless an `Update` for it follows.
     Skip {
         path: String,
@@ -75,7 +78,7 @@ impl Step {
             Self::Create(new) | Self::Update(Update { new, .. }) => &new.path,
             Self::Surplus(path)
             | Self::Delete(path)
-            | Self::Spare(path)
+            | Self::Spare { path, .. }
             | Self::Skip { path, .. } => path,
         }
     }

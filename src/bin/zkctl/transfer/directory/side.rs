@@ -43,6 +43,10 @@ impl Side for DirectorySide {
         read::entries(&self.directory, self.purpose, max_data(context))
     }
 
+    fn omits_open_acls(&self) -> bool {
+        true
+    }
+
     fn completeness(&self) -> Completeness {
         let Ok(root) = self.directory.real_path() else { return Completeness::Incomplete };
         let mark_of = |directory: &Path| {

@@ -269,7 +269,7 @@ impl Writer for DirectoryWriter<'_> {
                 }
                 Ok(())
             }
-            Step::Surplus(_) | Step::Spare(_) | Step::Skip { .. } => Ok(()),
+            Step::Surplus(_) | Step::Spare { .. } | Step::Skip { .. } => Ok(()),
         }
     }
 

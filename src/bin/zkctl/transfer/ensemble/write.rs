@@ -241,7 +241,7 @@ impl Writer for TreeWriter<'_> {
             Step::Create(new) => self.create(new),
             Step::Update(update) => self.update(update),
             Step::Delete(path) => self.delete(&path),
-            Step::Surplus(_) | Step::Spare(_) | Step::Skip { .. } => Ok(()),
+            Step::Surplus(_) | Step::Spare { .. } | Step::Skip { .. } => Ok(()),
         }
     }
 
