@@ -1,5 +1,7 @@
 //! `mv`, and subtrees that overlap.
 
+use crate::support::proxy::{Pick, Proxy, Way};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 #[test]
@@ -105,6 +107,53 @@ fn source_stays_until_its_counter_is_carried_over() {
         $ zkctl mv -f /q /moved 2>/dev/null; zkctl ls /; zkctl create -s /moved/
         moved
         /moved/0000020000
+        "#,
+    );
+}
+
+/// Moves a queue from /old to /new, and runs a line after its nodes were copied.
+fn move_disturbed_by(line: &str) -> Terminal {
+    let terminal = Terminal::new();
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let mut other = terminal.command(line);
+    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, move || {
+        other.output().expect("a shell");
+    });
+    let target = format!("zk://{}{}/new", proxy.connect_string(), terminal.chroot.path());
+    terminal.shows(&format!(
+        "$ zkctl queue put /old 1 2 3; zkctl set -c /old/z ''; ! zkctl mv /old {target} 2>/dev/null"
+    ));
+    terminal
+}
+
+#[test]
+fn job_that_was_taken_during_a_move_does_not_come_back() {
+    move_disturbed_by("zkctl queue take /old").shows(
+        r#"
+        $ zkctl mv -f /old /new 2>/dev/null && zkctl queue take /new
+        2
+        "#,
+    );
+}
+
+#[test]
+fn job_that_was_taken_after_a_failed_move_is_named() {
+    move_disturbed_by("zkctl set /old changed").shows(
+        r#"
+        $ zkctl queue take /old >/dev/null; zkctl mv -f /old /new
+        zkctl: /new: keeps 1 node that /old lacks, such as /new/entries/[..]
+        ...
+        "#,
+    );
+}
+
+#[test]
+fn move_keeps_the_copies_that_another_move_relies_on() {
+    move_disturbed_by("zkctl mv -f /old /new").shows(
+        r#"
+        $ zkctl ls /; zkctl ls /new/entries | wc -l
+        new
+        3
         "#,
     );
 }

@@ -14,6 +14,10 @@ use crate::transfer::{CopyArgs, Location, move_subtree};
 /// From /PATH to /PATH, a move of up to about 900 KiB is one transaction: it happens whole or not
 /// at all. Any other move copies first, and then deletes the nodes if they have not changed. The
 /// last line says which it was. If such a move is interrupted, -f continues it.
+///
+/// Stop the writers of FROM first. If they delete nodes during the copy, mv fails, and deletes its
+/// copies of these nodes where that is safe. The copy of a node that they delete later stays in TO:
+/// -f warns of the nodes that only TO has.
 #[derive(Args, Debug)]
 pub(crate) struct Mv {
     /// The old path: /PATH, zk://SERVERS/PATH or PROFILE:/PATH

@@ -63,6 +63,18 @@ pub(crate) fn copy(
     selection: SelectionArgs,
     rules: CopyRules,
 ) -> Result<Summary, Failure> {
+    copy_observed(context, source, target, selection, rules, &mut |_| {})
+}
+
+/// As [`copy`], and calls `observe` before each step is applied.
+pub(super) fn copy_observed(
+    context: &Context,
+    source: &dyn Side,
+    target: &dyn Target,
+    selection: SelectionArgs,
+    rules: CopyRules,
+    observe: &mut dyn FnMut(&Step),
+) -> Result<Summary, Failure> {
     let selection = Selection::new(context, selection, rules.recursive, source, target.side())?;
     let completeness = source.completeness();
     let is_source_complete =
@@ -71,7 +83,7 @@ pub(crate) fn copy(
     let job = CopyJob { context, source, target, root, selection, rules, is_source_complete };
     let max_deletions = job.confirm_deletions(&completeness)?;
     completeness.note_mark(context)?;
-    let summary = if rules.args.dry_run { job.list()? } else { job.write(max_deletions)? };
+    let summary = if rules.args.dry_run { job.list()? } else { job.write(max_deletions, observe)? };
     if rules.recursive {
         job.selection.note_unmatched(context)?;
         source.note_losses(context)?;
@@ -177,7 +189,11 @@ impl CopyJob<'_> {
         report.end()
     }
 
-    fn write(&self, max_deletions: usize) -> Result<Summary, Failure> {
+    fn write(
+        &self,
+        max_deletions: usize,
+        observe: &mut dyn FnMut(&Step),
+    ) -> Result<Summary, Failure> {
         let options = WriteOptions {
             source_root: self.source.root(),
             goal: self.goal(),
@@ -197,6 +213,7 @@ impl CopyJob<'_> {
                     "{path}: the subtrees have changed since they were compared, and more would be lost; run the command again"
                 )));
             }
+            observe(&step);
             writer.apply(step)
         });
         let mut summary = match applied.and_then(|()| report.end()) {

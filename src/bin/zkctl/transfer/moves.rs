@@ -2,11 +2,11 @@
 
 use zookeeper_blocking::{Client, Stat, Transaction, Version, op, path};
 
-use super::copy::{CopyArgs, CopyRules, OnConflict, OnSurplus, copy};
+use super::copy::{CopyArgs, CopyRules, OnConflict, OnSurplus, copy_observed};
 use super::ensemble::Subtree;
 use super::location::Location;
 use super::plan::Plan;
-use super::record::place;
+use super::record::{order, place};
 use super::selection::{Selection, SelectionArgs};
 use super::side::{EmptySide, Side};
 use super::step::{Goal, SkipReason, Step};
@@ -14,6 +14,7 @@ use crate::context::Context;
 use crate::existence::is_private;
 use crate::failure::{EXISTS, Failure};
 use crate::output::counted;
+use crate::walk::refused_path;
 
 /// A request may have 1 MiB. The rest is for what the estimate lacks.
 const MAX_TRANSACTION: usize = 900 << 10;
@@ -57,20 +58,33 @@ pub(crate) fn move_subtree(
         on_surplus: OnSurplus::Keep,
         args,
     };
-    let summary = copy(context, &from, &to, SelectionArgs::default(), rules)?;
+    if is_taken {
+        note_surplus(context, &from, &to, &nodes)?;
+    }
+    let mut created = Vec::new();
+    let summary =
+        copy_observed(context, &from, &to, SelectionArgs::default(), rules, &mut |step| {
+            if let Step::Create(new) = step {
+                created.push(new.path.clone());
+            }
+        })?;
     if args.dry_run {
         return context.note(format_args!("{}: {count} to delete", from.root));
     }
     let stays = |why: &str| {
         Failure::usage(format!("{}: not deleted, since {why}; mv -f continues", from.root))
     };
+    let is_unchanged = list(&from).map(|current| current == nodes);
+    if !matches!(is_unchanged, Ok(true)) {
+        delete_stale_copies(&from, &to, &nodes, &created)?;
+    }
     if context.has_reported() {
         return context.report(&stays("the copy is incomplete"));
     }
     if summary.counters_behind > 0 {
         return Err(stays("the copy lacks a sequence counter"));
     }
-    if list(&from)? != nodes {
+    if !is_unchanged? {
         return Err(stays("it has changed during the copy"));
     }
     for nodes in nodes.rchunks(1000) {
@@ -83,6 +97,63 @@ pub(crate) fn move_subtree(
     }
     context
         .note(format_args!("{}: {count} deleted after the copy, not in one transaction", from.root))
+}
+
+/// Warns of the nodes that only the target has. Nothing shows whether they are the target's own
+/// nodes, or copies of nodes that were deleted after an interrupted move.
+fn note_surplus(
+    context: &Context,
+    from: &Subtree,
+    to: &Subtree,
+    nodes: &[(String, Stat)],
+) -> Result<(), Failure> {
+    let mut first = None;
+    let mut count = 0;
+    for path in to.ensemble.client.walk(&to.root).paths() {
+        let path = match path {
+            // The copy reports it.
+            Err(error) if refused_path(&error).is_some() => continue,
+            path => path?,
+        };
+        let below = path.strip_prefix(to.root.trim_end_matches('/')).unwrap_or_default();
+        let original = place(&from.root, below.trim_end_matches('/'));
+        if nodes.binary_search_by(|(listed, _)| order(listed, &original)).is_err() {
+            first.get_or_insert(path);
+            count += 1;
+        }
+    }
+    let Some(first) = first else { return Ok(()) };
+    context.note(format_args!(
+        "{}: keeps {} that {} lacks, such as {first}; after an interrupted move, check for nodes that were deleted meanwhile",
+        to.root,
+        counted(count, "node"),
+        from.root
+    ))
+}
+
+/// Deletes the nodes that this move has `created` and whose originals are gone, so that `mv -f`
+/// does not bring them back.
+fn delete_stale_copies(
+    from: &Subtree,
+    to: &Subtree,
+    nodes: &[(String, Stat)],
+    created: &[String],
+) -> Result<(), Failure> {
+    let client = &from.ensemble.client;
+    let mut stale = Vec::new();
+    for paths in created.chunks(1000) {
+        let stats =
+            client.submit_all(paths.iter().map(|path| op::Exists::new(place(&from.root, path))))?;
+        let gone = paths.iter().zip(stats).filter(|(_, stat)| matches!(stat, Ok(None)));
+        stale.extend(gone.map(|(path, _)| op::Delete::new(place(&to.root, path)).version(0)));
+    }
+    // A move deletes the last node first. If another move is at work, the copies are all that is left.
+    let last = nodes.last().map_or(&from.root, |(path, _)| path);
+    if exists(client, last)? {
+        // A copy that somebody has changed stays, and `mv -f` warns of it.
+        let _ = to.ensemble.client.write_many(stale.into_iter().rev());
+    }
+    Ok(())
 }
 
 /// Returns the nodes, parents first. Fails if one of them cannot be moved.
