@@ -1,5 +1,12 @@
 //! Directories with several owners, and with several writers.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+use std::sync::mpsc;
+
+use super::proxy_for;
+use crate::support::proxy::{Pick, Way};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 /// Returns `None` unless the tests run as root, who alone can give a file away.
@@ -23,6 +30,40 @@ fn files_of_another_owner_are_obeyed_or_named() {
         $ cd $TMP; chmod 1777 all; zkctl mirror -y @all/web /web
         zkctl: [..]/all/zknode.exclude: this would apply, but belongs to another user [..]
         [2]
+        "#,
+    );
+}
+
+#[test]
+fn copy_waits_for_another_copy_to_the_same_files() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /a/x 1; mkdir -p $TMP/out/a/part");
+    for (target, waits) in [("out/a", true), ("out/a/part", true), ("out", true), ("out/b", false)]
+    {
+        let (proxy, connect) = proxy_for(&terminal);
+        let mut second = terminal.command(&format!("zkctl cp -r /a @$TMP/{target}/"));
+        let (sender, started) = mpsc::channel();
+        proxy.before(Way::ToServer, Pick::Op(op::GET_ACL), 1, move || {
+            let mut second = second.stderr(Stdio::piped()).spawn().expect("a shell");
+            let mut line = String::new();
+            BufReader::new(second.stderr.as_mut().expect("a pipe"))
+                .read_line(&mut line)
+                .expect("text");
+            sender.send((second, line)).expect("the test waits");
+        });
+        terminal.shows(&format!("$ zkctl -z {connect} cp -r /a @$TMP/out/a 2>/dev/null"));
+        let (mut second, line) = started.recv().expect("a second copy");
+        assert!(second.wait().expect("it ends").success());
+        assert_eq!(line.contains("waiting for another process"), waits, "{target}: {line}");
+    }
+}
+
+#[test]
+fn copy_does_not_wait_for_the_flock_that_runs_it() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/x 1; mkdir out; flock . flock out zkctl mirror /a @out
+        zkctl: out: 2 created, 0 changed, 0 deleted
         "#,
     );
 }

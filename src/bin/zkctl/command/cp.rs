@@ -29,6 +29,9 @@ use crate::transfer::{
 /// usual permissions, whatever their ACLs. A file may have 64 MiB, or as much as
 /// --max-buffer allows, and its name 255 bytes.
 ///
+/// A copy locks its target directory with flock, if the file system can, and waits up to 10 minutes
+/// for another copy to it, to a part or to a parent. Readers take no lock.
+///
 /// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
 /// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data
 /// of an existing node, and mirror empties it. zknode.counter has a sequence counter.

@@ -75,6 +75,9 @@ pub(super) fn copy_observed(
     rules: CopyRules,
     observe: &mut dyn FnMut(&Step),
 ) -> Result<Summary, Failure> {
+    if !rules.args.dry_run {
+        target.lock()?;
+    }
     let selection = Selection::new(context, selection, rules.recursive, source, target.side())?;
     let completeness = source.completeness();
     let is_source_complete =

@@ -135,6 +135,11 @@ impl Side for EmptySide {
 pub(crate) trait Target {
     fn side(&self) -> &dyn Side;
 
+    /// Waits until no other copy writes here, and keeps others out. Comes before the first read.
+    fn lock(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
 

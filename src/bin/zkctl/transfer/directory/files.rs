@@ -23,10 +23,9 @@ impl<'a> Files<'a> {
         Self { root, source: source_root.trim().escape_debug().to_string(), is_marked: false }
     }
 
-    /// Creates the root if it is missing, and marks it as incomplete.
+    /// Marks the root as incomplete.
     pub(super) fn mark(&mut self) -> Result<(), Failure> {
         if !self.is_marked {
-            fs::create_dir_all(self.root).map_err(at(self.root))?;
             let lines = format!("{}{}\n", self.other_sources()?, self.source);
             replace(&self.root.join(INCOMPLETE), lines.as_bytes())?;
             self.is_marked = true;

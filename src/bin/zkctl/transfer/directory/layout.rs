@@ -1,10 +1,12 @@
 //! Which file stands for which node.
 
+use std::cell::OnceCell;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use super::lock::DirectoryLock;
 use crate::failure::Failure;
 use crate::text_file;
 
@@ -24,6 +26,7 @@ pub(in crate::transfer) struct Directory {
     /// As it was typed, without a slash at the end.
     pub(super) name: String,
     pub(super) path: PathBuf,
+    lock: OnceCell<DirectoryLock>,
 }
 
 /// One of the [`NODE_FILES`] in a directory above the root.
@@ -36,7 +39,20 @@ pub(super) struct FileAbove {
 impl Directory {
     pub(in crate::transfer) fn new(name: &str) -> Self {
         let name = name.trim_end_matches('/').to_owned();
-        Self { path: text_file::expand(&name), name }
+        Self { path: text_file::expand(&name), name, lock: OnceCell::new() }
+    }
+
+    /// Keeps other copies out until this value is dropped, if the directory exists.
+    pub(super) fn lock(&self) -> Result<(), Failure> {
+        if !self.is_locked() && self.path.is_dir() {
+            let lock = DirectoryLock::acquire(&self.real_path()?)?;
+            self.lock.get_or_init(|| lock);
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_locked(&self) -> bool {
+        self.lock.get().is_some()
     }
 
     /// Returns the path without symbolic links, also if its end does not exist yet.

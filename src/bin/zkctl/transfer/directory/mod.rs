@@ -20,6 +20,7 @@ mod acl_file;
 mod exclude_file;
 mod files;
 mod layout;
+mod lock;
 mod read;
 mod side;
 mod write;

@@ -137,6 +137,10 @@ impl Target for DirectorySide {
         self
     }
 
+    fn lock(&self) -> Result<(), Failure> {
+        self.directory.lock()
+    }
+
     /// A copy that was killed may have made the root, but not its data.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure> {
         let root = &self.directory.path;

@@ -3,6 +3,7 @@
 //! However the copy ends, each node has its new ACL, or its old ACL and its old data. ACLs are
 //! inherited, so a directory with a stated ACL gets another one only after its children.
 
+use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ use zookeeper_blocking::{Acl, path};
 use super::acl_file::{DirectoryAcls, same_acl};
 use super::files::Files;
 use super::layout::{
-    ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, child_names, invalid, node_file,
+    ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, at, child_names, invalid, list, node_file,
 };
 use super::{exclude_file, read};
 use crate::context::Context;
@@ -89,6 +90,20 @@ impl<'a> DirectoryWriter<'a> {
             lacks_nodes: false,
             needs_only_root: !directory.path.join(INCOMPLETE).exists(),
         })
+    }
+
+    /// A missing root is created, and so can be locked, only when the source has shown a node.
+    fn create_locked_root(&self) -> Result<(), Failure> {
+        let root = &self.directory.path;
+        fs::create_dir_all(root).map_err(at(root))?;
+        self.directory.lock()?;
+        if !list(root)?.is_empty() {
+            return Err(invalid(
+                root,
+                "another process has created this meanwhile; run the command again",
+            ));
+        }
+        Ok(())
     }
 
     fn create(&mut self, new: &Record) -> Result<(), Failure> {
@@ -252,6 +267,9 @@ impl<'a> DirectoryWriter<'a> {
 
 impl Writer for DirectoryWriter<'_> {
     fn apply(&mut self, step: Step) -> Result<(), Failure> {
+        if !self.directory.is_locked() && !matches!(step, Step::Skip { .. }) {
+            self.create_locked_root()?;
+        }
         self.leave(Some(step.path()))?;
         match step {
             Step::Create(new) => self.create(&new),
