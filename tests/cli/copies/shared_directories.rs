@@ -67,3 +67,16 @@ fn copy_does_not_wait_for_the_flock_that_runs_it() {
         "#,
     );
 }
+
+#[test]
+fn updated_file_keeps_its_owner_and_group() {
+    let Some(terminal) = terminal_of_root() else { return };
+    terminal.shows(
+        r#"
+        $ cd $TMP; mkdir out; touch out/{leaf,parent}; chown 1001:1002 out/*; zkctl set -c /a/leaf 1; zkctl set -c /a/parent/x 1
+        $ cd $TMP; zkctl mirror /a @out 2>/dev/null; stat -c '%u:%g %F' out/*
+        1001:1002 regular file
+        1001:1002 directory
+        "#,
+    );
+}

@@ -30,7 +30,8 @@ use crate::transfer::{
 /// --max-buffer allows, and its name 255 bytes.
 ///
 /// A copy locks its target directory with flock, if the file system can, and waits up to 10 minutes
-/// for another copy to it, to a part or to a parent. Readers take no lock.
+/// for another copy to it, to a part or to a parent. Readers take no lock. An updated file keeps
+/// its mode, and its owner and group as far as you may set them.
 ///
 /// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
 /// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data

@@ -5,7 +5,10 @@
 
 use std::fs;
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
 
 use super::layout::{DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file};
 use crate::failure::Failure;
@@ -137,6 +140,7 @@ impl<'a> Files<'a> {
         self.mark()?;
         let temporary = temporary_beside(place)?;
         fs::create_dir(&temporary).map_err(at(place))?;
+        keep_owner(&open_directory(&temporary).map_err(at(place))?, &file);
         if file.len() > 0 {
             rename(place, &temporary.join(DATA))?;
         } else {
@@ -155,19 +159,23 @@ impl<'a> Files<'a> {
         let temporary = temporary_beside(place)?;
         match node_file(place, DATA)? {
             Some(data) => rename(&data, &temporary)?,
-            None => fs::write(&temporary, b"").map_err(at(place))?,
+            None => {
+                let empty = fs::File::create_new(&temporary).map_err(at(place))?;
+                keep_owner(&empty, &place.metadata().map_err(at(place))?);
+            }
         }
         fs::remove_dir(place).map_err(at(place))?;
         rename(&temporary, place)
     }
 }
 
-/// Writes a file in one step. An existing file keeps its permissions.
+/// Writes a file in one step. An existing file keeps its permissions, its owner and its group.
 fn replace(file: &Path, data: &[u8]) -> Result<(), Failure> {
     let temporary = temporary_beside(file)?;
     let write = || {
         let mut new = fs::File::create_new(&temporary)?;
         if let Ok(old) = file.metadata() {
+            keep_owner(&new, &old);
             new.set_permissions(old.permissions())?;
         }
         new.write_all(data)?;
@@ -178,6 +186,19 @@ fn replace(file: &Path, data: &[u8]) -> Result<(), Failure> {
         let _ = fs::remove_file(&temporary);
         at(file)(error)
     })
+}
+
+/// Only root may give a file away. Other users keep the group, if they are in it.
+fn keep_owner(new: &fs::File, old: &fs::Metadata) {
+    if fchown(new, Some(old.uid()), Some(old.gid())).is_err() {
+        let _ = fchown(new, None, Some(old.gid()));
+    }
+}
+
+/// Follows no link that another user may have put in the directory's place.
+fn open_directory(path: &Path) -> io::Result<fs::File> {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(path, flags, Mode::empty())?.into())
 }
 
 /// Returns a free path beside a file. Removes what a copy that was killed has left there.
