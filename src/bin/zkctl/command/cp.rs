@@ -36,7 +36,8 @@ use crate::transfer::{
 /// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
 /// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data
 /// of an existing node, and mirror empties it. zknode.counter has a sequence counter.
-/// zknode.incomplete is there until a copy is whole.
+/// zknode.incomplete is there until a copy is whole and on the disk. Reading such a directory gives
+/// a warning, and the exit code 0.
 ///
 /// zknode.acl has the node's ACL, which also holds below it, except for a child with a line such as
 /// "NAME": ACL. It also holds for files that you add, or copy with --no-acl. Without any such

@@ -3,6 +3,7 @@
 //! Each method changes the file or the directory of one node, and none of its children. Each file
 //! appears whole or not at all. The root is marked as incomplete before the first change.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 
 use super::layout::{DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file};
+use super::unsynced::{Unsynced, sync_file};
 use crate::failure::Failure;
 use crate::text_file;
 
@@ -19,11 +21,17 @@ pub(super) struct Files<'a> {
     /// The line of this copy in the mark.
     source: String,
     is_marked: bool,
+    unsynced: Unsynced,
 }
 
 impl<'a> Files<'a> {
     pub(super) fn new(root: &'a Path, source_root: &str) -> Self {
-        Self { root, source: source_root.trim().escape_debug().to_string(), is_marked: false }
+        Self {
+            root,
+            source: source_root.trim().escape_debug().to_string(),
+            is_marked: false,
+            unsynced: Unsynced::Places(BTreeSet::new()),
+        }
     }
 
     /// Marks the root as incomplete.
@@ -31,9 +39,25 @@ impl<'a> Files<'a> {
         if !self.is_marked {
             let lines = format!("{}{}\n", self.other_sources()?, self.source);
             replace(&self.root.join(INCOMPLETE), lines.as_bytes())?;
+            sync_file(self.root)?;
             self.is_marked = true;
         }
         Ok(())
+    }
+
+    fn begin_change(&mut self, place: &Path) -> Result<(), Failure> {
+        self.unsynced.add(place);
+        self.mark()
+    }
+
+    /// Takes over from an interrupted copy, of which any file may not be on the disk yet.
+    pub(super) fn resume(&mut self) {
+        self.unsynced = Unsynced::FileSystem;
+    }
+
+    /// Waits until all changes are on the disk. Comes before a mark is removed.
+    pub(super) fn sync(&self) -> Result<(), Failure> {
+        self.unsynced.sync(self.root)
     }
 
     /// Removes this copy from the mark. A copy from one source does not complete another source.
@@ -76,7 +100,7 @@ impl<'a> Files<'a> {
                 .iter()
                 .try_for_each(|(name, content)| replace(&directory.join(name), content))
         };
-        self.mark()?;
+        self.begin_change(place)?;
         if place == self.root {
             return fill(place);
         }
@@ -88,7 +112,7 @@ impl<'a> Files<'a> {
 
     /// Writes the data of a node. A missing node is created as a file.
     pub(super) fn write_data(&mut self, place: &Path, data: &[u8]) -> Result<(), Failure> {
-        self.mark()?;
+        self.begin_change(place)?;
         if place.is_dir() {
             // Also if it is empty: without the file, `cp` would leave a node's data.
             replace(&place.join(DATA), data)
@@ -104,19 +128,19 @@ impl<'a> Files<'a> {
         content: &str,
     ) -> Result<(), Failure> {
         self.make_directory(place)?;
-        self.mark()?;
+        self.begin_change(place)?;
         replace(&place.join(name), content.as_bytes())
     }
 
     pub(super) fn remove_node_file(&mut self, place: &Path, name: &str) -> Result<(), Failure> {
         let Some(file) = node_file(place, name)? else { return Ok(()) };
-        self.mark()?;
+        self.begin_change(place)?;
         remove(&file)
     }
 
     /// Deletes a node that has no children.
     pub(super) fn delete(&mut self, place: &Path) -> Result<(), Failure> {
-        self.mark()?;
+        self.begin_change(place)?;
         if !place.is_dir() {
             return remove(place);
         }
@@ -137,7 +161,7 @@ impl<'a> Files<'a> {
         if !file.is_file() {
             return Err(invalid(place, "this is neither a regular file nor a directory"));
         }
-        self.mark()?;
+        self.begin_change(place)?;
         let temporary = temporary_beside(place)?;
         fs::create_dir(&temporary).map_err(at(place))?;
         keep_owner(&open_directory(&temporary).map_err(at(place))?, &file);
@@ -155,7 +179,7 @@ impl<'a> Files<'a> {
         if place == self.root || !place.read_dir().is_ok_and(|mut files| files.all(is_data)) {
             return Ok(());
         }
-        self.mark()?;
+        self.begin_change(place)?;
         let temporary = temporary_beside(place)?;
         match node_file(place, DATA)? {
             Some(data) => rename(&data, &temporary)?,

@@ -23,6 +23,7 @@ mod layout;
 mod lock;
 mod read;
 mod side;
+mod unsynced;
 mod write;
 
 pub(super) use layout::Directory;

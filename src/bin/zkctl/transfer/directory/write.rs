@@ -138,10 +138,11 @@ impl<'a> DirectoryWriter<'a> {
             self.update_link(node, &new);
             return Ok(());
         }
-        self.add_excludes(&node, &new)?;
         if node_file(&node.place, INCOMPLETE)?.is_some() {
             self.marked.push(node.place.clone());
+            self.files.resume();
         }
+        self.add_excludes(&node, &new)?;
         node.acl_file = DirectoryAcls::read(&node.place, Purpose::Target)?;
         if let Some(acls) = &node.acl_file {
             node.acls = acls.clone();
@@ -316,6 +317,7 @@ impl Writer for DirectoryWriter<'_> {
         if !is_whole || self.lacks_nodes {
             return Ok(());
         }
+        self.files.sync()?;
         match self.goal {
             Goal::Merge => self.files.unmark(),
             Goal::Mirror => {
