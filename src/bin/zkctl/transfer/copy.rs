@@ -292,6 +292,7 @@ struct CopyReport<'a> {
     /// How many nodes of the source are left out only by patterns that the target stores.
     excluded_by_target: usize,
     has_left_children: bool,
+    has_finder_file: bool,
 }
 
 impl<'a> CopyReport<'a> {
@@ -303,6 +304,7 @@ impl<'a> CopyReport<'a> {
             kept: 0,
             excluded_by_target: 0,
             has_left_children: false,
+            has_finder_file: false,
         }
     }
 
@@ -314,6 +316,11 @@ impl<'a> CopyReport<'a> {
             self.has_left_children |= new.has_children && !rules.recursive;
         }
         match step {
+            Step::Create(new) if new.path.ends_with("/.DS_Store") && !self.has_finder_file => {
+                self.has_finder_file = true;
+                let path = place(root, &new.path);
+                context.note(format_args!("{path}: a file of macOS; leave it out with --exclude .DS_Store, or with that name in zknode.exclude"))?;
+            }
             Step::Update(Update { new, kept, .. }) if kept.any() => {
                 self.kept += 1;
                 let path = place(root, &new.path);

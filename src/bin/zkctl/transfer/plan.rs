@@ -140,8 +140,8 @@ impl<'a> Plan<'a> {
     }
 
     fn create(&mut self, mut new: Record) {
-        self.select_fields(&mut new);
         new.excludes = self.filter.enter(&new.path, &new.excludes, &[]);
+        self.select_fields(&mut new);
         match self.target.side.check_create(&new) {
             Ok(()) => self.ready.push_back(Step::Create(new)),
             Err(failure) => self.skip(new.path, SkipReason::Failed(failure), true),
@@ -149,8 +149,8 @@ impl<'a> Plan<'a> {
     }
 
     fn update(&mut self, old: Record, mut new: Record) -> Result<(), Failure> {
-        self.select_fields(&mut new);
         new.excludes = self.filter.enter(&new.path, &new.excludes, &old.excludes);
+        self.select_fields(&mut new);
         let is_other_data = new.bytes() != old.bytes();
         let is_other_acl = !self.is_same_acl(&old.acl, &new.acl)?;
         let differing = |origin: Origin| Fields {
@@ -193,7 +193,7 @@ impl<'a> Plan<'a> {
             new.acl = vec![Acl::open()];
             new.acl_origin = Origin::Unknown;
         }
-        if !self.scope.recursive {
+        if !self.scope.recursive || (new.counter > 0 && self.filter.excludes_counter()) {
             new.counter = 0;
         }
     }

@@ -29,6 +29,9 @@ pub(crate) struct SelectionArgs {
     no_acl: bool,
 }
 
+/// The pattern that also leaves out the sequence counters.
+const COUNTERS: &str = "zknode.counter";
+
 pub(super) struct Selection {
     pub(super) scope: Scope,
     arguments: Patterns,
@@ -88,7 +91,7 @@ impl Selection {
 
     /// Names the patterns of the command line that have left out nothing. Comes after a plan.
     pub(super) fn note_unmatched(&self, context: &Context) -> Result<(), Failure> {
-        for text in self.arguments.unmatched() {
+        for text in self.arguments.unmatched().into_iter().filter(|text| *text != COUNTERS) {
             context.note(format_args!("--exclude '{text}' matches no node"))?;
         }
         Ok(())
@@ -153,6 +156,12 @@ impl Filter<'_> {
         let mut known: HashSet<String> = stored.map(str::to_owned).collect();
         missing.retain(|exclude| exclude.text().is_some_and(|text| known.insert(text.to_owned())));
         missing
+    }
+
+    /// Whether the counter of the node that was entered last is left out.
+    pub(super) fn excludes_counter(&self) -> bool {
+        let stored = self.rules.iter().map(|rule| &rule.exclude.pattern);
+        self.selection.arguments.iter().chain(stored).any(|pattern| pattern.text() == COUNTERS)
     }
 
     fn stored_at(&self, path: &str, role: Role) -> impl Iterator<Item = &Exclude> {

@@ -18,6 +18,7 @@ use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
+use crate::output::counted;
 use crate::transfer::record::{Record, is_below};
 use crate::transfer::side::{Ending, Purpose, WriteOptions, Writer};
 use crate::transfer::step::{Goal, SkipReason, Step, Update};
@@ -43,6 +44,8 @@ pub(super) struct DirectoryWriter<'a> {
     lacks_nodes: bool,
     /// Whether the directory is whole without a copy of the root's children.
     needs_only_root: bool,
+    changed_counters: usize,
+    has_new_patterns: bool,
 }
 
 /// A node whose children may still follow.
@@ -88,6 +91,8 @@ impl<'a> DirectoryWriter<'a> {
             links: Vec::new(),
             excluded_file: None,
             lacks_nodes: false,
+            changed_counters: 0,
+            has_new_patterns: false,
             needs_only_root: !directory.path.join(INCOMPLETE).exists(),
         })
     }
@@ -235,6 +240,7 @@ impl<'a> DirectoryWriter<'a> {
         if new.excludes.is_empty() {
             return Ok(());
         }
+        self.has_new_patterns = true;
         let text = exclude_file::extended(&node.place, &new.excludes)?;
         self.files.write_node_file(&node.place, EXCLUDE, &text)
     }
@@ -252,7 +258,7 @@ impl<'a> DirectoryWriter<'a> {
                 self.files.remove_node_file(heir, ACL)?;
                 self.files.make_file(heir)?;
             }
-            node.write_counter(&mut self.files)?;
+            self.changed_counters += usize::from(node.write_counter(&mut self.files)?);
             if node.may_become_file {
                 self.files.make_file(&node.place)?;
             }
@@ -296,7 +302,7 @@ impl Writer for DirectoryWriter<'_> {
         mut self: Box<Self>,
         context: &Context,
         ending: Ending,
-        _: &mut Summary,
+        summary: &mut Summary,
     ) -> Result<(), Failure> {
         if ending == Ending::Failed {
             return Ok(());
@@ -305,6 +311,14 @@ impl Writer for DirectoryWriter<'_> {
         if let Some(file) = &self.excluded_file {
             context
                 .note(format_args!("{}: excluded, but still in the directory", file.display()))?;
+        }
+        let changed_nodes = summary.created + summary.changed + summary.deleted;
+        if self.changed_counters > 0 && changed_nodes == 0 && !self.has_new_patterns {
+            let root = &self.directory.name;
+            let counters = counted(self.changed_counters, "sequence counter");
+            context.note(format_args!(
+                "{root}: only {counters} changed (--exclude {COUNTER} keeps counters out)"
+            ))?;
         }
         for (link, wanted) in &self.links {
             if !read::data(link, max_data(context)).is_ok_and(|data| hash(&data) == *wanted) {
@@ -385,15 +399,18 @@ impl OpenNode {
         }
     }
 
-    /// Without a file, the counter is the number of children that a copy creates.
-    fn write_counter(&self, files: &mut Files<'_>) -> Result<(), Failure> {
+    /// Without a file, the counter is the number of children that a copy creates. Returns whether
+    /// the file has changed.
+    fn write_counter(&self, files: &mut Files<'_>) -> Result<bool, Failure> {
         let needs_file = self.counter > self.copied_children;
         if needs_file && self.counter != self.old_counter {
             files.write_node_file(&self.place, COUNTER, &format!("{}\n", self.counter))?;
         } else if !needs_file && self.old_counter > 0 {
             files.remove_node_file(&self.place, COUNTER)?;
+        } else {
+            return Ok(false);
         }
-        Ok(())
+        Ok(true)
     }
 }
 
