@@ -110,3 +110,16 @@ fn settings_in_git_can_do_without_counters() {
         "#,
     );
 }
+
+#[test]
+fn advice_has_the_sum_of_the_steps() {
+    Terminal::new().shows(
+        r#"
+        $ printf '{"path":"/a","counter":8,"format":1}\n{"path":"/a/b","counter":7,"count":2}\n' > $TMP/a
+        $ for options in '13 -n' '14 -n' 5 14; do zkctl import $TMP/a --counter-steps $options; done 2>&1 | grep -E 'all$|advanced'
+        zkctl: /a: a sequence counter would stay behind; --counter-steps 14 advances all
+        zkctl: a second run with --counter-steps 14 advances all
+        zkctl: /a: 0 created, 0 changed, 0 deleted, 2 sequence counters advanced
+        "#,
+    );
+}

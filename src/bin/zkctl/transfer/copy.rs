@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use super::counter_steps::CounterSteps;
 use super::listing::{Listing, ListingStyle};
 use super::plan::Plan;
 use super::record::{Record, place};
@@ -180,7 +181,9 @@ impl CopyJob<'_> {
         let progress = Progress::beside_records(self.context, format!("comparing {}", self.root));
         let mut listing = Listing::new(self.context, self.root, ListingStyle::DryRun);
         let mut report = CopyReport::new(self);
+        let mut steps = CounterSteps::default();
         self.for_each_step(&progress, |step| {
+            steps.add(&step);
             report.add(&step)?;
             listing.add(&step)?;
             match self.conflict(&step)? {
@@ -189,6 +192,12 @@ impl CopyJob<'_> {
                 None => Ok(()),
             }
         })?;
+        if self.target.needs_counter_steps() && steps.total > self.rules.args.counter_steps {
+            self.context.note(format_args!(
+                "{}: a sequence counter would stay behind; --counter-steps {} advances all",
+                self.root, steps.total
+            ))?;
+        }
         report.end()
     }
 

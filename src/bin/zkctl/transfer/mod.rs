@@ -20,6 +20,7 @@
 //! | What does the user see? | [`listing`], [`report`], [`summary`] |
 
 mod copy;
+mod counter_steps;
 mod diff;
 mod directory;
 mod ensemble;

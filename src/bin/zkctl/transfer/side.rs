@@ -143,6 +143,11 @@ pub(crate) trait Target {
     /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
 
+    /// Whether a counter can only be advanced step by step.
+    fn needs_counter_steps(&self) -> bool {
+        false
+    }
+
     /// Prepares the first write.
     fn writer(
         &self,

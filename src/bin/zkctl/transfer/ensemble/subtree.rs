@@ -120,6 +120,10 @@ impl Target for Subtree {
         Ok(same_entries(&widened, &old.acl) || self.access.expands(&widened, &old.acl)?)
     }
 
+    fn needs_counter_steps(&self) -> bool {
+        true
+    }
+
     fn writer(
         &self,
         context: &Context,

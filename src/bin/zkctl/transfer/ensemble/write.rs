@@ -32,6 +32,8 @@ pub(super) struct TreeWriter<'a> {
     counter_steps: u64,
     /// The counters that need more steps than that.
     too_far: CounterReport,
+    /// The steps that these counters need together.
+    missed_steps: u64,
     signal_guard: SignalGuard,
 }
 
@@ -78,6 +80,7 @@ impl<'a> TreeWriter<'a> {
             open: Vec::new(),
             counter_steps,
             too_far: CounterReport::default(),
+            missed_steps: 0,
             signal_guard: SignalGuard { _handler, _ended },
         })
     }
@@ -207,7 +210,10 @@ impl<'a> TreeWriter<'a> {
                 self.need(&TO_COUNT)?;
                 self.sender.batch.counters.push(gap);
             }
-            None => self.too_far.miss(&gap, format_args!("--counter-steps {steps} advances it")),
+            None => {
+                self.missed_steps += steps;
+                self.too_far.miss(&gap, format_args!("--counter-steps {steps} advances it"));
+            }
         }
         Ok(())
     }
@@ -271,6 +277,10 @@ impl Writer for TreeWriter<'_> {
             context.note(format_args!("{root}: {nodes} not deleted, for children that are new"))?;
         }
         self.too_far.print(context)?;
+        if self.too_far.missed > 1 {
+            let steps = self.missed_steps;
+            context.note(format_args!("a second run with --counter-steps {steps} advances all"))?;
+        }
         outcome.counters.print(context)
     }
 }
