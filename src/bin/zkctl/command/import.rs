@@ -24,8 +24,9 @@ use crate::transfer::{
 /// changes it. In an export with has_acls, a line without acl always means an open ACL. "data":null erases the data.
 ///
 /// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
-/// compressed with gzip. A line may have 128 MiB, a path 10,000 names, and a pipe 16 GiB. Lines in
-/// another order than that of `export` are sorted in up to 512 MiB, which is about a million nodes.
+/// compressed with gzip. A line may have 128 MiB and 2,000,000 JSON values, a path 10,000 names,
+/// and a pipe 16 GiB. Lines in another order than that of `export` are sorted in up to 512 MiB,
+/// which is about a million nodes.
 #[derive(Args, Debug)]
 pub(crate) struct Import {
     /// The file, or - for stdin

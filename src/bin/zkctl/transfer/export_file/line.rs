@@ -18,6 +18,9 @@ const FORMAT: u32 = 1;
 /// The largest data whose line stays below the limit of a line, also in base64.
 pub(in crate::transfer) const MAX_DATA: usize = 90 << 20;
 
+/// A parsed value takes up to a hundred times the memory of its text.
+const MAX_VALUES: usize = 2_000_000;
+
 /// A line of an export: `{"path":"/a","data":"x","acl":"world:anyone:r"}`.
 ///
 /// Each line is a node. What is said about the whole export is in fields of its first and its last
@@ -123,6 +126,9 @@ impl<'a> Line<'a> {
         if !text.trim_start().starts_with('{') {
             return Err(ONE_A_LINE.into());
         }
+        if text.len() > MAX_VALUES && count_values(text) > MAX_VALUES {
+            return Err(format!("a line may have at most {MAX_VALUES} JSON values"));
+        }
         let parsed = match serde_json::from_str::<Self>(text) {
             Err(error) if error.to_string().starts_with("unknown field") => {
                 Self::parse_known_fields(text)
@@ -207,6 +213,22 @@ impl<'a> Line<'a> {
     }
 }
 
+/// Counts the elements of all arrays and objects in a JSON text, without parsing it.
+fn count_values(text: &str) -> usize {
+    let mut count = 0;
+    let mut is_in_string = false;
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
 /// JSON needs up to six bytes for a character that it escapes.
 fn fits_as_text(text: &str) -> bool {
     let is_escaped = |byte: &u8| matches!(byte, ..0x20 | b'"' | b'\\');
@@ -279,6 +301,14 @@ mod tests {
         let record = Record { data: Some(vec![0; 16 << 20]), ..Record::new("/a".into()) };
         assert!(Line::new("/", &record).data_b64.is_some());
         const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < zookeeper_blocking::text::MAX_LINE) };
+    }
+
+    #[test]
+    fn values_of_a_line_are_limited_but_not_the_commas_of_its_data() {
+        let values = "0,".repeat(MAX_VALUES);
+        let error = Line::parse(&format!(r#"{{"path":"/a","more":[{values}0]}}"#)).err();
+        assert_eq!(error.unwrap(), "a line may have at most 2000000 JSON values");
+        assert!(Line::parse(&format!(r#"{{"path":"/a","data":"\"{values}"}}"#)).is_ok());
     }
 
     #[test]
