@@ -7,6 +7,7 @@ mod files;
 mod mirrors;
 mod random_faults;
 mod random_pairs;
+mod random_sequences;
 mod shared_directories;
 mod snapshots;
 pub(crate) mod trees;

@@ -385,11 +385,11 @@ fn check_listing(
     Ok(())
 }
 
-fn is_inside(path: &str, root: &str) -> bool {
+pub(super) fn is_inside(path: &str, root: &str) -> bool {
     path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Returns a pattern that matches only this text.
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     text.replace('[', "[[]").replace('*', "[*]")
 }
