@@ -60,6 +60,14 @@ impl Pattern {
         if let [Segment::AnyDepth, Segment::Name { glob, .. }] = self.segments.as_slice() {
             return names(path).any(|name| glob.matches(name));
         }
+        // Most paths differ before the first `**`, which needs no list of positions.
+        let mut rest = names(path);
+        for segment in &self.segments {
+            let Segment::Name { glob, .. } = segment else { break };
+            if !rest.next().is_some_and(|name| glob.matches(name)) {
+                return false;
+            }
+        }
         let mut positions = self.start();
         names(path).any(|name| {
             positions = self.advance(&positions, name);
