@@ -52,7 +52,8 @@ pub(crate) struct ConnectionArgs {
     pub(crate) session_timeout: Option<Duration>,
 
     /// The servers' jute.maxbuffer, such as 10M: the most bytes of a request. Above 64M it also
-    /// raises the limit for replies, and for data from files [default: 1048575]
+    /// raises the limit for replies, and for data from files. Servers answer a request above their
+    /// own limit by closing the connection [default: 1048575]
     #[arg(long, global = true, value_name = "SIZE", value_parser = buffer_size, env = max_buffer::VARIABLE, hide_env = true)]
     pub(crate) max_buffer: Option<usize>,
 

@@ -42,7 +42,7 @@ use crate::transfer::{
 ///
 /// zknode.acl has the node's ACL, which also holds below it, except for a child with a line such as
 /// "NAME": ACL. It also holds for files that you add, or copy with --no-acl. Without any such
-/// file, existing nodes keep their ACLs.
+/// file, existing nodes keep their ACLs, and new nodes are open, also below a protected node.
 ///
 /// zknode.exclude collects the patterns that copies to the directory have left out, up to 10,000.
 /// They hold for each later copy from or to any part of it. Add the files that are no nodes, such as
@@ -50,6 +50,9 @@ use crate::transfer::{
 /// delete its lines (a whole path has two), and copy to the directory before you mirror from it.
 /// If the directory has a file for such a node, and its data differs, the copy names it as outdated
 /// and exits with 4, unless --exclude leaves it out too. The file is neither written nor restored.
+///
+/// Each pattern is tried on each node, so prefer a wildcard to thousands of paths. Up to 400 large
+/// nodes of each side may be in memory at once.
 #[derive(Args, Debug)]
 pub(crate) struct Cp {
     /// The original: /PATH, zk://SERVERS/PATH, PROFILE:/PATH, @FILE or @DIRECTORY

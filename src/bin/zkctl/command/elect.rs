@@ -17,6 +17,9 @@ use crate::style::Style;
 /// The candidate that has waited longest is elected next. The command is stopped before anybody
 /// else can be elected. It finds the same variables in its environment as with `lock`, and zkctl
 /// exits as it does.
+///
+/// The leader passes SIGHUP on to its command, but SIGHUP ends a candidate that waits. To reload on
+/// all machines, send it to the command itself.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl elect [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Elect {
@@ -28,7 +31,7 @@ pub(crate) struct Elect {
     style: Style,
 
     /// Stand for election again when the command has ended or the leadership is lost, until a
-    /// signal
+    /// signal, or the exit code 126 or 127: a program could not be started
     #[arg(short, long, conflicts_with_all = ["nonblock", "within", "list", "observe"])]
     repeat: bool,
 

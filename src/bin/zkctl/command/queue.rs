@@ -57,6 +57,9 @@ struct Put {
 /// Without a command, the item is written to stdout, byte by byte as it is. With one, it stays in
 /// the queue until the command has ended. If the command fails, the item goes behind the other
 /// items of its priority; if zkctl or its machine dies, to the place that it had.
+///
+/// zkctl remembers nothing between runs. So an item that always fails holds up all items of later
+/// priorities, until it is taken without a command, or its command succeeds.
 #[derive(Args, Debug)]
 struct Take {
     #[command(flatten)]

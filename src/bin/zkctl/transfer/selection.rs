@@ -19,7 +19,8 @@ use crate::pattern::{Pattern, Patterns};
 pub(crate) struct SelectionArgs {
     /// Leave out these nodes and all below them: a name such as 'lock-*' at any depth, or a path
     /// such as 'web/tmp' from the root of the subtree, or a whole path. The wildcards are git's: *,
-    /// ?, [a-z], [^a-z], and ** for any levels. One pattern each time; may be repeated
+    /// ?, [a-z], [^a-z], and ** for any levels. '/a' means both a whole path and a path from the
+    /// root; './a' only the latter. One pattern each time; may be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<Pattern>,
 

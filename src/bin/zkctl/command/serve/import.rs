@@ -15,8 +15,8 @@ use crate::failure::Failure;
 
 #[derive(Args, Debug)]
 pub(super) struct ImportArgs {
-    /// Start with the nodes of this export, unless --data has stored a tree already. Of several
-    /// exports with one node, the last decides
+    /// Start with the nodes of this export (a file, not a directory), unless --data has stored a
+    /// tree already. Of several exports with one node, the last decides
     #[arg(long = "import", value_name = "FILE")]
     pub(super) files: Vec<String>,
 
