@@ -157,6 +157,36 @@ fn given_certificate_needs_its_period_and_its_name_and_admits_no_other_certifica
 }
 
 #[test]
+fn given_certificate_needs_the_purpose_of_a_server_whoever_has_issued_it() {
+    // The unknown issuer has the same subject, so the certificate looks like its own issuer.
+    let issue = |is_ca: bool, usages: &str| {
+        let home = temporary_directory();
+        let script = format!(
+            r"
+            new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=own'
+            printf '%s\n' basicConstraints=CA:{is_ca} subjectAltName=IP:127.0.0.1 \
+                extendedKeyUsage={usages} >extensions
+            openssl req -x509 $new -keyout ca.key -out ca.crt
+            openssl req $new -keyout key -out csr
+            openssl x509 -req -in csr -CA ca.crt -CAkey ca.key -extfile extensions -out crt
+            cat crt key >pem
+            "
+        );
+        run(&home, &script);
+        Identity { certificate: home.join("crt"), key: home.join("key"), both: home.join("pem") }
+    };
+    for (is_ca, words) in [(true, "lacks serverAuth"), (false, "server authentication")] {
+        let for_both = issue(is_ca, "clientAuth,serverAuth");
+        assert_eq!(refusal(&for_both, given(&for_both)), None);
+        for usages in ["clientAuth", "critical,clientAuth"] {
+            let for_clients = issue(is_ca, usages);
+            let why = refusal(&for_clients, given(&for_clients).verify(Verify::CaOnly));
+            assert!(why.as_ref().is_some_and(|why| why.contains(words)), "{why:?}");
+        }
+    }
+}
+
+#[test]
 fn secure_scheme_never_leads_to_a_plain_connection() {
     let listeners = [ports::listen(), ports::listen()];
     let [one, two] = listeners.each_ref().map(|at| format!("127.0.0.1:{}", ports::port_of(at)));

@@ -4,17 +4,21 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{
+    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
+};
 use rustls::crypto::hash::HashAlgorithm;
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
-    CertificateError, DigitallySignedStruct, Error, SignatureScheme, SupportedCipherSuite,
+    CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    SupportedCipherSuite,
 };
 
 use crate::security::tls::fingerprint::Fingerprint;
 use crate::security::tls::keystore::has_common_name;
+use crate::security::tls::purpose;
 
 /// Accepts what rustls accepts with the trusted CAs, and the exceptions that its fields describe.
 #[derive(Debug)]
@@ -45,19 +49,12 @@ impl ServerCertVerifier for Trusted {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        // rustls checks the period of validity first, then the mark of a CA and the issuer, and the
-        // name last. The tests verify that order.
-        let checked =
-            match self.rustls.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-                Err(Error::InvalidCertificate(problem))
-                    if (problem == CertificateError::UnknownIssuer
-                        || is_marked_as_ca(&problem))
-                        && self.given.iter().any(|given| given == certificate) =>
-                {
-                    verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
-                }
-                checked => checked.map(drop),
-            };
+        let checked = if self.given.iter().any(|given| given == certificate) {
+            verify_given(certificate, name, now)
+        } else {
+            self.rustls.verify_server_cert(certificate, intermediates, name, ocsp, now).map(drop)
+        };
+        // Both branches check the name last, so a wrong name hides no other problem.
         let accepts_other_name = || match self.names {
             AcceptedNames::Alternative => false,
             AcceptedNames::Any => true,
@@ -94,6 +91,25 @@ impl ServerCertVerifier for Trusted {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.rustls.supported_verify_schemes()
     }
+}
+
+/// Checks the period, the purpose and the name of a certificate that is itself trusted.
+fn verify_given(
+    certificate: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+    now: UnixTime,
+) -> Result<(), Error> {
+    let parsed = ParsedCertificate::try_from(certificate)?;
+    // Without any CAs, rustls checks only the certificate itself. It begins with the period of
+    // validity, which the tests verify.
+    let no_cas = RootCertStore::empty();
+    match verify_server_cert_signed_by_trust_anchor(&parsed, &no_cas, &[], now, &[]) {
+        Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {}
+        Err(Error::InvalidCertificate(problem)) if is_marked_as_ca(&problem) => {}
+        checked => checked?,
+    }
+    purpose::verify_server_purpose(certificate)?;
+    verify_server_name(&parsed, name)
 }
 
 /// Whether rustls has refused a certificate because it is marked as a CA. rustls has no variant for

@@ -60,6 +60,9 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             format!("{problem}: add the name to the certificate, or see `Verify::CaOnly`")
         }
+        CertificateError::InvalidPurpose => {
+            "the extendedKeyUsage of the server's certificate lacks serverAuth".into()
+        }
         CertificateError::Revoked => "the server's certificate is revoked".into(),
         CertificateError::UnknownRevocationStatus => {
             "the revocation list does not cover the CA of the server's certificate: see `Tls::crl_file`".into()

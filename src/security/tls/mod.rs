@@ -19,6 +19,7 @@ pub(crate) mod fingerprint;
 mod keystore;
 pub(crate) mod password;
 pub(crate) mod pem;
+mod purpose;
 pub(crate) mod settings;
 pub(crate) mod source;
 mod store_types;

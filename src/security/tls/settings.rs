@@ -196,9 +196,9 @@ impl Tls {
     ///
     /// The file may also contain the servers' own certificates, such as self-signed ones. If a
     /// server presents exactly such a certificate, it needs no trusted issuer, and may be marked as
-    /// a CA, unless there is a [`crl_file`](Self::crl_file). Its period of validity and its name
-    /// are still checked. The key of each certificate in the file can sign for other servers; to
-    /// prevent that, use [`Verify::Pinned`].
+    /// a CA, unless there is a [`crl_file`](Self::crl_file). Its period of validity, its purpose
+    /// and its name are still checked. The key of each certificate in the file can sign for other
+    /// servers; to prevent that, use [`Verify::Pinned`].
     #[doc(alias("truststore", "trustStore", "ca", "verify_certs"))]
     pub fn ca_file(mut self, pem: impl AsRef<Path>) -> Self {
         self.trust = Trust::File(pem.as_ref().to_owned());
