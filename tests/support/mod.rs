@@ -11,6 +11,7 @@
 //! | [`certificates`], [`kerberos`], [`sasl`] | test certificates; a KDC; the login of `raw` |
 //! | [`scripted`] | a server that follows a script |
 //! | [`proxy`] | a TCP proxy that knows frames: cut, hold, delay, slice, lose, flip, refuse |
+//! | [`keeper`] | a relay that makes a server look like ClickHouse Keeper |
 //! | [`raw`] | a small independent client, to check the servers' state |
 //! | [`wire`] | the bytes: writer, reader, opcodes, `Stat` |
 //! | [`txnlog`], [`forge`] | read and write the server's transaction log |
@@ -26,6 +27,7 @@ pub(crate) mod certificates;
 pub(crate) mod forge;
 #[cfg(unix)]
 pub(crate) mod fork;
+pub(crate) mod keeper;
 pub(crate) mod kerberos;
 pub(crate) mod log_lines;
 pub(crate) mod ports;

@@ -103,7 +103,18 @@ impl Client {
                 }
             }
             only_reads &= op.is_read();
-            self.encode_into(&mut batch, &mut op)?;
+            let start = batch.frames.len();
+            let submitted = self.encode_into(&mut batch.frames, &mut op)?;
+            if batch.frames.len() > start {
+                batch.submitted.push(submitted);
+            } else {
+                // The client answers this operation itself, so it needs a batch of its own.
+                unsent.push_back(mem::replace(&mut batch, UnsentBatch::with_capacity(0, 0)));
+                unsent.push_back(UnsentBatch {
+                    frames: Buffer::default(),
+                    submitted: vec![submitted],
+                });
+            }
         }
         unsent.push_back(batch);
         self.enqueue_batches::<O>(unsent.drain(..), call, &mut pending, &mut enqueue_error)?;
@@ -142,21 +153,24 @@ impl Client {
         self.submit_batches(&call, reads).map(PendingAll::wait)
     }
 
+    /// Appends the frame of `op`, unless it is a multi request without operations.
     fn encode_into<O: Operation>(
         &self,
-        batch: &mut UnsentBatch<O::DecodeState>,
+        frames: &mut Buffer,
         op: &mut O,
-    ) -> Result<()> {
-        let start = batch.frames.len();
-        let (encoded, decode_state) = op.encode(&self.scope.chroot, &mut batch.frames)?;
-        let len = (batch.frames.len() - start).saturating_sub(4);
+    ) -> Result<SubmittedOp<O::DecodeState>> {
+        let start = frames.len();
+        let (encoded, decode_state) = op.encode(&self.scope.chroot, frames)?;
+        let len = (frames.len() - start).saturating_sub(4);
         check_len(len, self.scope.max_request, O::NAME, op.path())?;
         if encoded.change.is_some() {
             let why = "operations on watches cannot be submitted in a batch";
             return Err(Error::invalid(O::NAME, op.path(), why));
         }
-        batch.submitted.push(SubmittedOp { op: encoded.op, decode_state, path: op.path().into() });
-        Ok(())
+        if encoded.is_empty {
+            frames.truncate(start);
+        }
+        Ok(SubmittedOp { op: encoded.op, decode_state, path: op.path().into() })
     }
 
     /// Sends these batches, and adds them to `pending`. Once `enqueue_error` is set, the remaining
@@ -216,8 +230,8 @@ impl Client {
         let mut slot = Slot::take();
         slot.is_pending = true;
         let count = u32::try_from(submitted.len()).unwrap_or(u32::MAX);
-        let encoded =
-            Encoded::without_watch(submitted.first().map_or(OpCode::Ping, |first| first.op));
+        let op = submitted.first().map_or(OpCode::Ping, |first| first.op);
+        let encoded = Encoded { is_empty: frames.is_empty(), ..Encoded::without_watch(op) };
         let token = Completion::slot(&slot);
         let admission = Admission::Admitted(call.wait_policy());
         if self.scope.queue(frames, count, encoded, token, epoch, admission).is_err() {

@@ -20,6 +20,7 @@ use crate::io::shared::IoThreadEnded;
 use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
 use crate::proto::multi;
+use crate::proto::opcode::OpCode;
 use crate::session::watches::WatchId;
 use crate::session::{Arming, Change, Outcome, Reply, Request};
 
@@ -111,7 +112,10 @@ impl Call<'_> {
         let scope = &*client.scope;
         let admit = || {
             if encoded.is_empty {
-                return scope.check_session(op, path);
+                let epoch = scope.check_session(op, path)?;
+                // No server is needed, so the request does not wait for its permit.
+                scope.shared.in_flight_limit.force_acquire(0);
+                return Ok(epoch);
             }
             // In a forked child, the lock of the event queue may be held for ever.
             if encoded.callback.is_some() {
@@ -122,23 +126,8 @@ impl Call<'_> {
         };
         // A callback is not called for a request that was never queued.
         let epoch = admit().inspect_err(|_| token.cancel_delivery())?;
-        let queued = if encoded.is_empty {
-            // No server is needed. Still pass the reply through the IO thread, so that a callback
-            // is queued before the event thread ends.
-            scope.shared.in_flight_limit.force_acquire(0);
-            let body = Body::borrowed(multi::END_MARKER);
-            let outcome = Outcome::Reply(Reply { op: encoded.op, code: 0, zxid: 0, body });
-            scope.shared.command(Command::Reply(token, outcome)).map(|()| None)
-        } else {
-            scope.queue(
-                frame,
-                1,
-                encoded,
-                token,
-                epoch,
-                Admission::Admitted(self.settings.wait_policy),
-            )
-        };
+        let admission = Admission::Admitted(self.settings.wait_policy);
+        let queued = scope.queue(frame, 1, encoded, token, epoch, admission);
         queued.map_err(|_| scope.ended_error(op, path))
     }
 
@@ -252,7 +241,10 @@ impl Scope {
         epoch: u64,
         admission: Admission,
     ) -> Result<WatchKey, IoThreadEnded> {
-        let Encoded { op, mut change, callback, is_absolute, .. } = encoded;
+        let Encoded { op, mut change, callback, is_absolute, is_empty } = encoded;
+        if is_empty {
+            return self.answer_empty_multi(op, token, admission).map(|()| None);
+        }
         let armed = match change.as_deref_mut() {
             Some(Change::Arm(arming)) => Some(self.register_watch(arming, callback, is_absolute)),
             _ => None,
@@ -269,6 +261,26 @@ impl Scope {
             Admission::Background(delay) => submit.after(delay, &self.shared.in_flight_limit),
         })?;
         Ok(armed)
+    }
+
+    /// Answers a multi request without operations, whose permit covers no bytes. Such a request is
+    /// never sent: ClickHouse Keeper before September 2026 logs it, stops when it applies it, and
+    /// stops again at each start.
+    #[cold]
+    fn answer_empty_multi(
+        &self,
+        op: OpCode,
+        token: Completion,
+        admission: Admission,
+    ) -> Result<(), IoThreadEnded> {
+        if let Admission::Background(_) = admission {
+            self.shared.in_flight_limit.force_acquire(0);
+        }
+        // Pass the reply through the IO thread, so that a callback is queued before the event
+        // thread ends.
+        let body = Body::borrowed(multi::END_MARKER);
+        let outcome = Outcome::Reply(Reply { op, code: 0, zxid: 0, body });
+        self.shared.command(Command::Reply(token, outcome))
     }
 
     /// Assigns an id to a watch and passes its callback to the event thread. This happens before

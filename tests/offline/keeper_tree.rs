@@ -1,0 +1,38 @@
+//! The client on the embedded server, behind a relay that makes it look like ClickHouse Keeper.
+
+use std::time::Duration;
+
+use zookeeper_blocking::testing::Ensemble;
+use zookeeper_blocking::{Client, Transaction, op};
+
+use crate::fixtures::hurried;
+use crate::support::keeper::Keeper;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+fn start() -> (Ensemble, Keeper, Client) {
+    let server = Ensemble::builder().members(1).session_timeouts(HOUR..=HOUR);
+    let server = server.start().expect("a loopback port");
+    let keeper = Keeper::start(server.members()[0].address());
+    let zk = hurried(&keeper.connect_string()).max_in_flight(4).connect().expect("serves");
+    (server, keeper, zk)
+}
+
+#[test]
+fn empty_multi_is_never_sent_and_keeps_its_place_among_the_results() {
+    let (server, keeper, zk) = start();
+    zk.ensure_path("/a").expect("created");
+    let sizes = [0, 2, 1, 0, 0, 0, 0, 0, 3, 0];
+    let transactions = sizes.iter().enumerate().map(|(group, size)| {
+        (0..*size).fold(Transaction::new(), |all, n| all.create(format!("/a/{group}-{n}"), ""))
+    });
+    let results = zk.submit_all(transactions).expect("queued");
+    assert_eq!(Vec::from_iter(results.map(|result| result.expect("applied").len())), sizes);
+    assert_eq!(server.children("/a").expect("exists").len(), 6);
+
+    let reads = zk.submit_all([op::MultiRead::new(), op::MultiRead::new().get_data("/a")]);
+    let counts = reads.expect("queued").map(|result| result.expect("answered").len());
+    assert_eq!(Vec::from_iter(counts), [0, 1]);
+    assert!(zk.transaction().commit().expect("answered").is_empty());
+    assert_eq!(keeper.fatal_requests(), [0; 0]);
+}

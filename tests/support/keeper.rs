@@ -1,0 +1,162 @@
+//! A relay that makes a server with a tree look like ClickHouse Keeper. It is no real Keeper.
+//!
+//! | difference | Keeper's source |
+//! |---|---|
+//! | each handshake gives a new session, and its reply has no read-only byte | `KeeperTCPHandler` |
+//! | an unknown request ends the connection, and a close gets no reply | `KeeperTCPHandler` |
+//! | an open node has an empty ACL | `ACLMap::convertNumber` |
+//! | a `set_acl` loses the open entry of a longer list | `fixupACL`, before September 2026 |
+//! | an empty multi request stops the server | `KeeperStorage`, before September 2026 |
+//! | `/keeper` has nodes that cannot be deleted | `keeper_system_path` |
+//! | a member that shuts down closes its clients' sessions | `KeeperDispatcher::shutdown` |
+
+use std::collections::HashMap;
+use std::io::Write;
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use super::ports;
+use super::raw::{self, Raw};
+use super::wire::{ConnectRequest, ConnectResponse, In, Out, op, read_frame};
+
+pub(crate) struct Keeper {
+    address: SocketAddr,
+    server: SocketAddr,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    is_down: bool,
+    sessions: Vec<ConnectResponse>,
+    fatal_requests: Vec<i32>,
+}
+
+impl Keeper {
+    /// `server` must be the test's own, because it gets the node `/keeper`.
+    pub(crate) fn start(server: SocketAddr) -> Self {
+        let mut raw = Raw::connect(server);
+        raw.create("/keeper", b"", 0).expect("new");
+        raw.create("/keeper/api_version", b"2", 0).expect("new");
+        let read_only = Out::new().string("/keeper").i32(1).i32(1).string("world").string("anyone");
+        raw.call(op::SET_ACL, &read_only.i32(-1).0).expect("answered");
+        raw.close();
+
+        let listener = ports::listen();
+        let address = listener.local_addr().expect("bound");
+        let state = Arc::<Mutex<State>>::default();
+        let weak = Arc::downgrade(&state);
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let Some(state) = weak.upgrade() else { return };
+                if state.lock().expect("no panic").is_down {
+                    return;
+                }
+                thread::spawn(move || relay(&client, &TcpStream::connect(server).ok()?, &state));
+            }
+        });
+        Self { address, server, state }
+    }
+
+    pub(crate) fn connect_string(&self) -> String {
+        self.address.to_string()
+    }
+
+    /// The opcodes of the requests that end the session or the server on Keeper.
+    pub(crate) fn fatal_requests(&self) -> Vec<i32> {
+        self.state.lock().expect("no panic").fatal_requests.clone()
+    }
+
+    /// Closes all sessions, and serves no further connection.
+    pub(crate) fn shut_down(&self) {
+        let mut state = self.state.lock().expect("no panic");
+        state.is_down = true;
+        for session in state.sessions.drain(..) {
+            raw::expire(self.server, session.session_id, &session.password);
+        }
+    }
+}
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        self.state.lock().expect("no panic").is_down = true;
+        // Wakes the thread that accepts connections.
+        let _ = TcpStream::connect(self.address);
+    }
+}
+
+fn relay(client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Option<()> {
+    client.set_nodelay(true).ok()?;
+    server.set_nodelay(true).ok()?;
+    let timeout_ms = ConnectRequest::decode(&receive(client)?).timeout_ms;
+    send(server, ConnectRequest { timeout_ms, ..ConnectRequest::new() }.encode())?;
+    let session = ConnectResponse { read_only: None, ..ConnectResponse::decode(&receive(server)?) };
+    state.lock().expect("no panic").sessions.push(session.clone());
+    send(client, session.encode())?;
+
+    let ops_by_xid = Mutex::new(HashMap::new());
+    let pass_request = || {
+        let frame = receive(client)?;
+        let mut body = In(&frame);
+        let xid = body.i32();
+        let op = body.i32();
+        if is_fatal(op, body.clone()) {
+            state.lock().expect("no panic").fatal_requests.push(op);
+            return None;
+        }
+        ops_by_xid.lock().expect("no panic").insert(xid, op);
+        send(server, if op == op::SET_ACL { without_open_entry(&frame) } else { frame })
+    };
+    let pass_reply = || {
+        let frame = receive(server)?;
+        let (header, body) = frame.split_at(16);
+        let op = ops_by_xid.lock().expect("no panic").remove(&In(header).i32());
+        match (op, body.strip_prefix(&*Out::new().open_acl().0)) {
+            (Some(op::CLOSE_SESSION), _) => None,
+            (Some(op::GET_ACL), Some(stat)) => {
+                send(client, Out::new().bytes(header).i32(0).bytes(stat).0)
+            }
+            _ => send(client, frame),
+        }
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            while pass_reply().is_some() {}
+            client.shutdown(Shutdown::Both)
+        });
+        while pass_request().is_some() {}
+        server.shutdown(Shutdown::Both).ok()
+    })
+}
+
+fn is_fatal(op: i32, mut body: In<'_>) -> bool {
+    match op {
+        op::MULTI | op::MULTI_READ => body.i32() == op::ERROR,
+        op::CREATE..=op::CHECK | op::AUTH | op::CLOSE_SESSION => false,
+        _ => true,
+    }
+}
+
+fn without_open_entry(set_acl: &[u8]) -> Vec<u8> {
+    let mut from = In(set_acl);
+    let head = Out::new().bytes(from.take(8)).string(&from.string());
+    let mut acl: Vec<_> =
+        (0..from.i32()).map(|_| (from.i32(), from.string(), from.string())).collect();
+    if acl.len() > 1 {
+        acl.retain(|(permissions, scheme, _)| *permissions != 31 || scheme != "world");
+    }
+    let mut out = head.i32(acl.len() as i32);
+    for (permissions, scheme, id) in acl {
+        out = out.i32(permissions).string(&scheme).string(&id);
+    }
+    out.bytes(from.0).0
+}
+
+fn receive(mut stream: &TcpStream) -> Option<Vec<u8>> {
+    read_frame(&mut stream).ok()?
+}
+
+fn send(mut stream: &TcpStream, frame: Vec<u8>) -> Option<()> {
+    stream.write_all(&Out(frame).framed()).ok()
+}
