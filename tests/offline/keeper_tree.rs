@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Client, Transaction, op};
+use zookeeper_blocking::{Acl, Client, Permissions, Transaction, op};
 
 use crate::fixtures::hurried;
 use crate::support::keeper::Keeper;
@@ -35,4 +35,15 @@ fn empty_multi_is_never_sent_and_keeps_its_place_among_the_results() {
     assert_eq!(Vec::from_iter(counts), [0, 1]);
     assert!(zk.transaction().commit().expect("answered").is_empty());
     assert_eq!(keeper.fatal_requests(), [0; 0]);
+}
+
+#[test]
+fn acl_that_was_read_can_be_written_again() {
+    let (_server, _keeper, zk) = start();
+    for (path, entry) in [("/open", Acl::open()), ("/readable", Acl::world(Permissions::READ))] {
+        zk.call(op::Create::new(path).acl([entry.clone()])).expect("new");
+        let (acl, _) = zk.get_acl(path).expect("exists");
+        assert_eq!(acl, [entry]);
+        zk.call(op::Create::new(format!("{path}-copy")).acl(acl)).expect("a valid ACL");
+    }
 }

@@ -192,7 +192,12 @@ impl Operation for GetAcl<'_> {
     type Reply = (Vec<Acl>, Stat);
 
     fn decode(answer: Answer<'_>, (): ()) -> Result<Self::Reply, ReplyError> {
-        Ok(answer.ok()?.body.read(reply::decode_acl)?)
+        let (mut acl, stat) = answer.ok()?.body.read(reply::decode_acl)?;
+        // ClickHouse Keeper reports an open node this way, but an empty ACL cannot be written back.
+        if acl.is_empty() {
+            acl.push(Acl::open());
+        }
+        Ok((acl, stat))
     }
 }
 
