@@ -12,10 +12,11 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
 use crate::client::call::wait::WakeReason;
-use crate::client::rules::reread::{Reread, WatchCoverage};
+use crate::client::rules::reread::{Reread, RereadReason, WatchCoverage};
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::error::Result;
+use crate::proto::stat::Stat;
 use crate::recipes::common::freshness::{Freshness, StateRead};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
@@ -39,6 +40,8 @@ struct LastRead {
     watch: Option<Watch>,
     /// `None` before the first read.
     reread: Option<Reread>,
+    /// See [`WatchedPart::stat_if_large`].
+    large_node_stat: Option<Stat>,
     /// Identifies the state that was returned last. `Some(None)` stands for a missing node.
     delivered_mark: Option<Option<Mark>>,
     /// Whether the last read found a new state that no caller has got yet. This stays true if
@@ -71,7 +74,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
     pub(crate) fn recv_in(&self, call: &Call<'_>) -> Result<Option<S::State>> {
         self.last_read.with_exclusive(call, |last_read| {
             loop {
-                last_read.await_change(call)?;
+                self.await_change(last_read, call)?;
                 let (state, mark) = self.read(last_read, call)?;
                 if self.note_delivered(last_read, mark) {
                     return Ok(state);
@@ -86,7 +89,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         // If another thread is waiting, that thread gets the next state.
         let tried = self.target.try_run("try_recv", |call| {
             self.last_read.with_exclusive(call, |last_read| {
-                if last_read.is_unchanged(&self.target.client) {
+                if self.is_unchanged(last_read, call)? {
                     return Ok(None);
                 }
                 let (state, mark) = self.read(last_read, call)?;
@@ -106,7 +109,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
         self.target.run(deadline, ("wait_settled", "a change that lasts"), |call| {
             self.last_read.with_exclusive(call, |last_read| {
                 loop {
-                    last_read.await_change(call)?;
+                    self.await_change(last_read, call)?;
                     let (mut state, mut mark) = self.read(last_read, call)?;
                     let mut settled = Deadline::after(quiet);
                     loop {
@@ -127,6 +130,41 @@ impl<S: WatchedPart> BlockingWatch<S> {
                 }
             })
         })
+    }
+
+    /// Waits until the node has to be read.
+    fn await_change(&self, last_read: &mut LastRead, call: &Call<'_>) -> Result<()> {
+        while let Some((watch, reread)) = last_read.watch_and_schedule() {
+            call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
+            if !self.is_unchanged(last_read, call)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the state that was returned last needs no new read. If only the interval has passed,
+    /// the stat of a large node decides that.
+    fn is_unchanged(&self, last_read: &mut LastRead, call: &Call<'_>) -> Result<bool> {
+        let client = &self.target.client;
+        let Some((watch, mut reread)) = last_read.watch_and_schedule() else { return Ok(false) };
+        let reason = |reread| client.scope().reread_reason(&reread, watch.has_news());
+        let known = match (reason(reread), last_read.large_node_stat) {
+            (None, _) => return Ok(true),
+            (Some(RereadReason::Interval), Some(known)) => known,
+            (Some(_), _) => return Ok(false),
+        };
+        // The whole stat counts, so that a new ACL is noticed too.
+        if call.exists(client, &self.target.path)?.stat() != Some(known) {
+            return Ok(false);
+        }
+        reread.postpone(Instant::now());
+        // An event or a reconnect may have come before the reply.
+        if reason(reread).is_some() {
+            return Ok(false);
+        }
+        last_read.reread = Some(reread);
+        Ok(true)
     }
 
     /// Reads the node and sets the watch.
@@ -178,6 +216,7 @@ impl<S: WatchedPart> BlockingWatch<S> {
                 let events = watch.events().clone();
                 self.freshness.prepare(Some(StateRead { events, connection: connection.number }));
                 last_read.watch = Some(watch);
+                last_read.large_node_stat = state.as_ref().and_then(S::stat_if_large);
                 last_read.reread = Some(Reread::after_read(
                     WatchCoverage::ChangesUntilReconnect,
                     connection,
@@ -211,20 +250,6 @@ impl LastRead {
     /// `None` if the node has to be read first.
     fn watch_and_schedule(&self) -> Option<(&Watch, Reread)> {
         if self.has_undelivered_state { None } else { self.watch.as_ref().zip(self.reread) }
-    }
-
-    /// Whether the state that was returned last needs no new read.
-    fn is_unchanged(&self, client: &Client) -> bool {
-        let Some((watch, reread)) = self.watch_and_schedule() else { return false };
-        client.scope().reread_reason(&reread, watch.has_news()).is_none()
-    }
-
-    /// Waits until the node has to be read.
-    fn await_change(&self, call: &Call<'_>) -> Result<()> {
-        if let Some((watch, reread)) = self.watch_and_schedule() {
-            call.wait_for_reread(&[watch], reread, Deadline::NEVER)?;
-        }
-        Ok(())
     }
 }
 

@@ -23,6 +23,9 @@ pub(crate) trait WatchedPart: Send + Sync + 'static {
 
     /// Whether `stat` shows that the node is still in the state that `mark` identifies.
     fn matches_stat(mark: &Mark, stat: &Stat) -> bool;
+
+    /// Returns the node's stat if the state is so large that a reread compares the stat first.
+    fn stat_if_large(state: &Self::State) -> Option<Stat>;
 }
 
 /// Identifies a state of a node: two reads with equal marks have read the same state.
@@ -107,6 +110,10 @@ impl WatchedPart for Data {
     fn matches_stat(mark: &Mark, stat: &Stat) -> bool {
         *mark == Mark::of_data(stat)
     }
+
+    fn stat_if_large(state: &NodeData) -> Option<Stat> {
+        if state.data.len() > MAX_REREAD_BYTES { Some(state.stat) } else { None }
+    }
 }
 
 #[derive(Debug)]
@@ -134,4 +141,12 @@ impl WatchedPart for Children {
         let now = Mark::of_children(stat);
         (mark.creation_stamp, mark.change_stamp) == (now.creation_stamp, now.change_stamp)
     }
+
+    fn stat_if_large(state: &NodeChildren) -> Option<Stat> {
+        let bytes: usize = state.names.iter().map(String::len).sum();
+        if bytes > MAX_REREAD_BYTES { Some(state.stat) } else { None }
+    }
 }
+
+/// Up to this size, reading the data or the names costs about as much as reading the stat.
+const MAX_REREAD_BYTES: usize = 1024;

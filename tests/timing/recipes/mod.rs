@@ -4,6 +4,7 @@ mod deadlines;
 mod defaults;
 mod env;
 mod events;
+mod idle_watches;
 mod large_replies;
 mod leases;
 mod locks;
