@@ -347,6 +347,10 @@ impl ClientBuilder {
     /// comparison after a reconnect does not depend on this setting. While nobody writes to the
     /// ensemble, one small read replaces each comparison of more than 4 kB. Each comparison sets
     /// the time of the next, so a cache that shrinks or grows keeps its interval until then.
+    ///
+    /// The budget does not count the bytes that the client sends, which include each node's whole
+    /// path. So it does not limit the requests for many nodes that the client may not read, whose
+    /// replies are tiny.
     pub fn reread_budget(mut self, bytes_per_second: u64) -> Self {
         self.reread_budget = bytes_per_second;
         self
