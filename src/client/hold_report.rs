@@ -75,6 +75,13 @@ impl Drop for WaitReport {
 pub(crate) struct HoldReport(Option<Arc<Holding>>);
 
 impl HoldReport {
+    /// Reports the hold as lost, unless its end was reported before.
+    pub(crate) fn lose(&self, loss: Loss) {
+        if let Some(holding) = &self.0 {
+            holding.lose(loss);
+        }
+    }
+
     /// Ends the hold now, and runs `release`. If `release` fails because the node or the session
     /// was already gone, reports the hold as lost.
     pub(crate) fn release(&self, release: impl FnOnce() -> Result<()>) -> Result<()> {

@@ -53,4 +53,11 @@ pub enum RecipeError {
     /// The node's data is not in the format that this recipe writes.
     #[error("the node's data is not in this recipe's format")]
     Unreadable,
+    /// The listener of a leading [`Latch`](crate::recipes::Latch) has panicked or stepped down.
+    #[error("the leader's work failed: {reason}")]
+    #[non_exhaustive]
+    WorkFailed {
+        /// The reason that the listener gave, or `the listener panicked`.
+        reason: Box<str>,
+    },
 }

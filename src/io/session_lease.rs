@@ -51,6 +51,10 @@ pub enum Loss {
     /// another candidate.
     #[error("the latch was closed")]
     LatchClosed,
+    /// The leader has [stepped down](crate::recipes::election::Leadership::step_down), or the
+    /// listener of its [`Latch`](crate::recipes::Latch) has panicked.
+    #[error("the leader's work failed")]
+    WorkFailed,
 }
 
 /// A period during which the session is certainly valid.

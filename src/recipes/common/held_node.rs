@@ -43,6 +43,8 @@ pub(crate) struct HeldNode {
     probe: Arc<NodeProbe>,
     watch: OnceLock<DeletionWatch>,
     stop_signal: OnceLock<StopSignal>,
+    /// Why the holder has given up its work.
+    work_failure: OnceLock<Box<str>>,
 }
 
 /// The signal that asks the holder to stop.
@@ -96,6 +98,7 @@ impl HeldNode {
             probe,
             watch: OnceLock::new(),
             stop_signal: OnceLock::new(),
+            work_failure: OnceLock::new(),
         }
     }
 
@@ -117,7 +120,7 @@ impl HeldNode {
             // The end of the session deletes the node too, and is the better explanation.
             return Some(self.session.loss().unwrap_or(Loss::NodeDeleted));
         }
-        self.loss_from_stop_signal()
+        self.voluntary_loss()
     }
 
     /// Returns whether the node is lost, or its holder is asked to stop.
@@ -134,7 +137,7 @@ impl HeldNode {
     pub(crate) fn poll_deadline(&self) -> Option<Instant> {
         let deadline = self.session.deadline()?;
         self.refresh_watch();
-        if self.deletion().is_known() || self.loss_from_stop_signal().is_some() {
+        if self.deletion().is_known() || self.voluntary_loss().is_some() {
             None
         } else {
             Some(deadline)
@@ -151,6 +154,17 @@ impl HeldNode {
     /// reports `loss`.
     pub(crate) fn set_loss_signal(&self, signal: Arc<dyn Signal + Send + Sync>, loss: Loss) {
         self.stop_signal.get_or_init(|| StopSignal { signal, loss: Some(loss) });
+    }
+
+    /// Makes the guard report [`Loss::WorkFailed`]. Only the first reason is kept.
+    pub(crate) fn set_work_failure(&self, reason: Box<str>) {
+        self.work_failure.get_or_init(|| reason);
+        // Each thread that waits for the loss is in this list.
+        self.deletion().waiters.wake_all();
+    }
+
+    pub(crate) fn work_failure(&self) -> Option<&str> {
+        self.work_failure.get().map(|reason| &**reason)
     }
 
     /// Waits up to `timeout` until the holder [should stop](Self::poll_stop).
@@ -222,7 +236,11 @@ impl HeldNode {
         }
     }
 
-    fn loss_from_stop_signal(&self) -> Option<Loss> {
+    /// Returns the loss that this process has caused itself. The node still exists then.
+    fn voluntary_loss(&self) -> Option<Loss> {
+        if self.work_failure().is_some() {
+            return Some(Loss::WorkFailed);
+        }
         let stop = self.stop_signal.get()?;
         let loss = stop.loss?;
         if stop.signal.is_set() { Some(loss) } else { None }

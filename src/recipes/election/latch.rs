@@ -3,12 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use crate::backoff::Backoff;
 use crate::client::call::Call;
 use crate::client::session::Session;
 use crate::deadline::Deadline;
-use crate::error::{Error, Result};
+use crate::error::{At, Error, RecipeError, Result};
 use crate::io::logging::client_log;
 use crate::io::session_lease::Loss;
 use crate::recipes::common::protected_node::{HandOverOutcome, ProtectedNode};
@@ -57,6 +58,20 @@ use crate::recipes::lock::queue::LockQueue;
 /// * The latch continues after lost connections, expired sessions and refusals, until it or the
 ///   client is closed. If it cannot run, [`failure`](Self::failure) returns the reason.
 /// * Dropping the latch closes it in the background, without calling the listener.
+///
+/// # If the work fails
+/// A listener that just returns **keeps the leadership**, because other threads may do the work.
+/// To give it up after an error, call [`Leadership::step_down`] and return. A panic of the leading
+/// listener has the same effect:
+///
+/// 1. The [monitors](crate::Monitor) get [`Loss::WorkFailed`], and the log gets a warning.
+/// 2. The listener is called with `None`. Then the latch resigns, and the next candidate leads.
+/// 3. The latch stays out of the election for a backoff, during which [`failure`](Self::failure)
+///    returns [`RecipeError::WorkFailed`]. Then it joins the end of the queue.
+///
+/// The backoff doubles from 1 s to 30 s. It starts again after a term that has lasted 30 s or has
+/// not failed. A panic in the call with `None` is only logged. The latch cannot notice work that
+/// hangs, or that fails on another thread.
 #[must_use = "dropping the latch ends its candidacy"]
 #[doc(alias = "LeaderLatch")]
 pub struct Latch {
@@ -80,6 +95,8 @@ struct LatchState {
     closes_silently: AtomicBool,
     stop_request: Arc<StopRequest>,
     leadership: Waitable<Option<Arc<Leadership>>>,
+    /// Why the last term has failed, until the end of the backoff.
+    work_failure: Waitable<Option<Error>>,
 }
 
 impl Latch {
@@ -93,6 +110,7 @@ impl Latch {
             closes_silently: AtomicBool::new(true),
             stop_request: Arc::default(),
             leadership: Waitable::default(),
+            work_failure: Waitable::default(),
         });
         let thread_state = state.clone();
         let thread_queue = LockQueue { target: queue.target.non_owning(), ..queue.clone() };
@@ -114,13 +132,13 @@ impl Latch {
     }
 
     /// Returns why the candidate cannot run: a server refused it, for example with
-    /// [`Code::NoAuth`](crate::Code::NoAuth), or the client was closed. Returns `None` while it
-    /// leads or waits for its turn.
+    /// [`Code::NoAuth`](crate::Code::NoAuth), its [work has failed](Self#if-the-work-fails), or the
+    /// client was closed. Returns `None` while it leads or waits for its turn.
     ///
     /// After a refusal it tries again, at first after a tenth of a second and later every 30 s.
     /// While an attempt is running, this returns `None`.
     pub fn failure(&self) -> Option<Error> {
-        self.worker.failure()
+        self.worker.failure().or_else(|| self.state.work_failure.lock().clone())
     }
 
     /// Waits up to `timeout` for this candidate to be elected.
@@ -131,7 +149,9 @@ impl Latch {
     pub fn wait_elected(&self, timeout: Duration) -> Result<()> {
         let deadline = Deadline::after(timeout);
         self.queue.target.run(deadline, ("wait_elected", "leadership"), |call| {
-            call.wait_until(&[&self.state.leadership.waiters, self.worker.waiters()], || {
+            let LatchState { leadership, work_failure, .. } = &*self.state;
+            let lists = [&leadership.waiters, &work_failure.waiters, self.worker.waiters()];
+            call.wait_until(&lists, || {
                 if self.has_leadership() {
                     return Some(Ok(()));
                 }
@@ -224,12 +244,7 @@ impl LatchState {
     ) -> Result<()> {
         let client = &queue.target.client;
         let path = queue.path();
-        // As with other callbacks, a listener that has panicked is still called for later changes.
-        let mut notify = |leadership: Option<&Leadership>| {
-            if work.run_user_code(|| listener(leadership)).is_err() {
-                client_log!(Warn, client.label(), "{path}: the listener of the latch panicked");
-            }
-        };
+        let mut backoff = Duration::ZERO;
         let may_renew = queue.target.survives_session_expiry();
         while !work.is_closed() {
             let mut candidate = None;
@@ -262,26 +277,59 @@ impl LatchState {
                 }
             };
             work.finish_round(Ok(()), may_renew)?;
-            // Set the watch before the listener is called, because it may run for the whole term.
-            leadership.held_node().watch();
-            leadership.held_node().set_loss_signal(self.stop_request.clone(), Loss::LatchClosed);
-            self.set_leadership(Some(leadership.clone()));
-            notify(Some(&leadership));
-            leadership.wait_lost(Duration::MAX);
-            self.set_leadership(None);
-            if !(work.is_closed() && self.closes_silently.load(Ordering::SeqCst)) {
-                notify(None);
-            }
+            let elected_at = Instant::now();
+            self.lead(&leadership, path, work, &mut listener);
+            let has_failed = leadership.held_node().work_failure().is_some();
             let node = leadership.own_node().clone();
-            if work.is_closed() {
-                // `set_leadership` has dropped the only other reference.
-                if let Some(leadership) = Arc::into_inner(leadership) {
-                    return leadership.resign();
-                }
+            // `lead` has dropped the only other reference.
+            match Arc::into_inner(leadership) {
+                Some(leadership) if work.is_closed() => return leadership.resign(),
+                // This resigns in the background, so that another candidate leads during a backoff.
+                leadership => drop(leadership),
             }
             old_nodes.push(node);
+            if !has_failed || elected_at.elapsed() >= WORK_BACKOFF.max {
+                backoff = Duration::ZERO;
+            }
+            if has_failed {
+                backoff = WORK_BACKOFF.after(backoff);
+                // Only the end of the latch or of the client interrupts this, and the next round
+                // notices both.
+                let _ = work.run_until_closed(client, "latch", path, |call| call.pause(backoff));
+                self.work_failure.change(Option::take);
+            }
         }
         Ok(())
+    }
+
+    /// Calls the listener at the start of a term, and again when the term has ended.
+    fn lead(
+        &self,
+        leadership: &Arc<Leadership>,
+        path: &str,
+        work: &WorkerContext,
+        listener: &mut impl FnMut(Option<&Leadership>),
+    ) {
+        let label = leadership.session().label();
+        // Set the watch before the listener is called, because it may run for the whole term.
+        leadership.held_node().watch();
+        leadership.held_node().set_loss_signal(self.stop_request.clone(), Loss::LatchClosed);
+        self.set_leadership(Some(leadership.clone()));
+        if work.run_user_code(|| listener(Some(leadership))).is_err() {
+            leadership.step_down("the listener panicked");
+        }
+        leadership.wait_lost(Duration::MAX);
+        if let Some(reason) = leadership.held_node().work_failure() {
+            let why = RecipeError::WorkFailed { reason: reason.into() };
+            client_log!(Warn, label, "{path}: the latch resigns, because {why}");
+            let error = Error::Recipe { why, at: At::new("latch", path) };
+            self.work_failure.change(|failure| *failure = Some(error));
+        }
+        self.set_leadership(None);
+        let is_silent = work.is_closed() && self.closes_silently.load(Ordering::SeqCst);
+        if !is_silent && work.run_user_code(|| listener(None)).is_err() {
+            client_log!(Warn, label, "{path}: the listener of the latch panicked");
+        }
     }
 
     fn set_leadership(&self, leadership: Option<Arc<Leadership>>) {
@@ -342,3 +390,6 @@ impl fmt::Debug for Latch {
             .finish_non_exhaustive()
     }
 }
+
+/// How long a latch stays out of the election after its work has failed.
+const WORK_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));

@@ -226,6 +226,12 @@ impl Election {
     /// [`ControlFlow::Break`]; then returns the value in it. Waits without a time limit. This is
     /// Curator's `LeaderSelector` with `autoRequeue`.
     ///
+    /// There is no backoff between terms, so **work that fails must pause by itself**. Otherwise
+    /// the candidates replace each other as fast as the servers allow. A pause inside `lead` keeps
+    /// the leadership; to let another candidate lead meanwhile, return `Break`, sleep, and call
+    /// this again, or use a [`Latch`](Latch#if-the-work-fails). If `lead` panics, the candidate
+    /// resigns, and the panic reaches the caller.
+    ///
     /// # Errors
     /// Those of [`campaign`](Self::campaign), except the timeout.
     ///
@@ -365,6 +371,34 @@ impl Leadership {
                 set => set.map(drop),
             }
         })
+    }
+
+    /// Ends this term because the leader's work has failed. This is for the listener of a
+    /// [`Latch`], which cannot call [`resign`](Self::resign). Does not wait.
+    ///
+    /// From now on the leadership reports [`Loss::WorkFailed`](crate::Loss::WorkFailed), also to
+    /// the [monitors](crate::Monitor). Once the listener has returned, the latch
+    /// [resigns and backs off](Latch#if-the-work-fails). It logs `reason`, and shows it in
+    /// [`Latch::failure`]. Without a latch, the next candidate is elected when this leadership is
+    /// dropped or resigned.
+    ///
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// # use {std::time::Duration, zookeeper_blocking::recipes::Election};
+    /// # fn write_report() -> std::io::Result<()> { Ok(()) }
+    /// let latch = Election::new(&zk, "/app/leader")?.latch(|leadership| {
+    ///     let Some(leadership) = leadership else { return };
+    ///     while !leadership.wait_stop(Duration::from_secs(1)) {
+    ///         if let Err(error) = write_report() {
+    ///             return leadership.step_down(error);
+    ///         }
+    ///     }
+    /// })?;
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    pub fn step_down(&self, reason: impl fmt::Display) {
+        self.0.report_work_failure(reason.to_string().into());
     }
 
     /// Resigns and waits for the server to confirm it. One round trip.

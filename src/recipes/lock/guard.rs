@@ -78,6 +78,15 @@ impl Hold {
         self.report = wait.acquired(self.session(), self.fence(), self.held_node.deletion());
     }
 
+    /// Reports [`Loss::WorkFailed`] to the monitors and to the holder. The node stays.
+    pub(crate) fn report_work_failure(&self, reason: Box<str>) {
+        // In a forked child, the lists of waiters may be locked for ever.
+        if !self.session().shared().is_forked() {
+            self.report.lose(Loss::WorkFailed);
+            self.held_node.set_work_failure(reason);
+        }
+    }
+
     /// Sets the czxid of the reader's node after a downgrade. The fence remains the czxid of the
     /// writer's node.
     pub(crate) fn with_czxid(mut self, czxid: i64) -> Self {

@@ -4,6 +4,7 @@ mod deadlines;
 mod defaults;
 mod env;
 mod events;
+mod failed_work;
 mod idle_watches;
 mod large_replies;
 mod leases;
