@@ -12,7 +12,7 @@ use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::recipes::cache::nodes::CachedNode;
-use crate::recipes::cache::sync::tree::ChangedNode;
+use crate::recipes::cache::sync::tree::{ChangedNode, RemovalObserver};
 use crate::recipes::cache::sync::{CacheEvent, Tree, TreeSync};
 use crate::recipes::common::freshness::is_current;
 use crate::recipes::common::target::Target;
@@ -163,6 +163,10 @@ impl Cache {
     /// [`snapshot`](Self::snapshot).
     pub(crate) fn changed_since(&self, known: &mut u64) -> Option<Vec<ChangedNode>> {
         self.tree.lock().changed_since(known)
+    }
+
+    pub(crate) fn set_removal_observer(&self, observer: Arc<dyn RemovalObserver>) {
+        self.tree.lock().removal_observer = Some(observer);
     }
 
     /// Returns the number of nodes.

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::path;
 use crate::recipes::cache::tree_cache::Cache;
 use crate::recipes::discovery::ServiceInstance;
+use crate::recipes::discovery::last_instances::LastInstances;
 
 /// The instances of a service in memory, kept up to date by a [`Cache`]. Reading them does not ask
 /// a server. This is Curator's `ServiceCache`.
@@ -15,6 +17,7 @@ use crate::recipes::discovery::ServiceInstance;
 pub struct ServiceCache {
     cache: Cache,
     parsed_instances: Arc<Mutex<ParsedInstances>>,
+    last_instances: Option<Arc<LastInstances>>,
 }
 
 /// The instances that were parsed from the cache's nodes. A node is parsed again only after it has
@@ -31,8 +34,13 @@ struct ParsedInstances {
 }
 
 impl ServiceCache {
-    pub(super) fn new(cache: Cache) -> Self {
-        Self { cache, parsed_instances: Arc::default() }
+    pub(super) fn new(cache: Cache, keep_window: Option<Duration>) -> Self {
+        let last_instances =
+            keep_window.map(|window| Arc::new(LastInstances::new(cache.path(), window)));
+        if let Some(last_instances) = &last_instances {
+            cache.set_removal_observer(last_instances.clone());
+        }
+        Self { cache, parsed_instances: Arc::default(), last_instances }
     }
 
     /// Returns the instances, in the order of their ids, including those that are not enabled.
@@ -41,13 +49,25 @@ impl ServiceCache {
     }
 
     /// Whether the client is connected and has read every change that a watch has reported so far;
-    /// see [`Cache::is_fresh`].
+    /// see [`Cache::is_fresh`]. Also false while the cache lists instances that have vanished; see
+    /// [`keep_last_instances`](super::Discovery::keep_last_instances).
     pub fn is_fresh(&self) -> bool {
         self.cache.is_fresh()
+            && self.last_instances.as_ref().is_none_or(|last_instances| {
+                !self.registered_instances().is_empty() || last_instances.list().is_empty()
+            })
     }
 
     /// Returns the instances without copying them.
     pub(super) fn shared_instances(&self) -> Arc<Vec<Arc<ServiceInstance>>> {
+        let registered = self.registered_instances();
+        match &self.last_instances {
+            Some(last_instances) if registered.is_empty() => last_instances.list(),
+            _ => registered,
+        }
+    }
+
+    fn registered_instances(&self) -> Arc<Vec<Arc<ServiceInstance>>> {
         let mut parsed = self.parsed_instances.lock();
         // If a node changes before the snapshot is taken, the next call parses it once more.
         let changed = self.cache.changed_since(&mut parsed.change_counter).unwrap_or_else(|| {

@@ -6,6 +6,7 @@
 //! | register an instance of a service, or list them | [`Discovery`] |
 //! | keep the instances of a service in memory | [`Discovery::open_cache`] |
 //! | choose an instance for each request, and skip instances that fail | [`Picker`] |
+//! | keep using the last instances if all vanish at once | [`Discovery::keep_last_instances`] |
 //! | register or start a cache without waiting for a server | [`Discovery::start_registration`], [`Discovery::start_cache`] |
 //!
 //! ```
@@ -52,6 +53,7 @@
 mod failures;
 mod instance;
 mod instances;
+mod last_instances;
 mod picker;
 mod registration;
 
@@ -84,6 +86,7 @@ pub use registration::Registration;
 #[derive(Clone)]
 pub struct Discovery {
     target: Target,
+    keep_window: Option<Duration>,
 }
 
 impl Discovery {
@@ -92,13 +95,31 @@ impl Discovery {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
-        Ok(Self { target: Target::new(client, "discovery", path)? })
+        Ok(Self { target: Target::new(client, "discovery", path)?, keep_window: None })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
     /// for everybody.
     pub fn acl(mut self, acl: impl IntoIterator<Item = Acl>) -> Self {
         self.target.set_acl(acl);
+        self
+    }
+
+    /// Makes the caches that this handle opens, and their [pickers](Picker), keep the last list if
+    /// all instances of a service vanish. Providers that are cut off from ZooKeeper lose their
+    /// registrations, but may still serve. Off by default.
+    ///
+    /// While no instance is registered, a cache lists the instance that vanished last, and those
+    /// that vanished up to `window` before it, 10,000 at most. [`ServiceCache::is_fresh`] returns
+    /// false then. The stale list has no time limit; the first instance that registers replaces all
+    /// of it. Sessions that are cut off together expire seconds apart, so the providers' session
+    /// timeout is a good `window`.
+    ///
+    /// A cache cannot tell an outage from a service that was stopped on purpose. A provider that
+    /// must not be picked any more should disable its instance some time before it unregisters.
+    /// [`instances`](Self::instances) and [`ServiceCache::cache`] show only registered instances.
+    pub fn keep_last_instances(mut self, window: Duration) -> Self {
+        self.keep_window = Some(window);
         self
     }
 
@@ -207,7 +228,7 @@ impl Discovery {
     /// * Those of [`Cache::open`].
     pub fn open_cache(&self, service: &str) -> Result<ServiceCache> {
         let service = self.descendant_target("open_cache", &[service])?;
-        Cache::open(&service.client, &service.path).map(ServiceCache::new)
+        Ok(ServiceCache::new(Cache::open(&service.client, &service.path)?, self.keep_window))
     }
 
     /// Like [`open_cache`](Self::open_cache), but returns at once, even while no server can be
@@ -217,7 +238,7 @@ impl Discovery {
     /// [`Error::Invalid`] if `service` is not a legal name of a node, [`Error::Closed`].
     pub fn start_cache(&self, service: &str) -> Result<ServiceCache> {
         let service = self.descendant_target("start_cache", &[service])?;
-        Cache::start(&service.client, &service.path).map(ServiceCache::new)
+        Ok(ServiceCache::new(Cache::start(&service.client, &service.path)?, self.keep_window))
     }
 
     fn register_until(

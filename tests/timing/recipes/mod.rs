@@ -2,6 +2,7 @@
 
 mod deadlines;
 mod defaults;
+mod discovery;
 mod env;
 mod events;
 mod failed_work;

@@ -51,6 +51,11 @@ pub enum CacheEvent {
 /// A path and its node, or `None` if the node was removed.
 pub(crate) type ChangedNode = (Arc<str>, Option<Arc<NodeData>>);
 
+/// Is notified of each removed node, while the tree is locked.
+pub(crate) trait RemovalObserver: std::fmt::Debug + Send + Sync {
+    fn on_removed(&self, path: &str, node: &NodeData);
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: NodeStore,
@@ -75,6 +80,7 @@ pub(crate) struct Tree {
     pub(crate) last_fresh_connection: u64,
     /// The queues of the subscriptions, by their ids. A subscription removes its own queue.
     pub(crate) listeners: BTreeMap<u64, Sender<CacheEvent>>,
+    pub(crate) removal_observer: Option<Arc<dyn RemovalObserver>>,
     /// Why there are no more updates.
     pub(crate) end_error: Option<Error>,
     /// For a `Glob`, which reports changes in the order of their transactions.
@@ -156,6 +162,9 @@ impl Tree {
         self.count_change(path);
         if let Some(history) = &mut self.history {
             history.remove(&before.path(), before.stat());
+        }
+        if let Some(observer) = &self.removal_observer {
+            observer.on_removed(path, &before.data());
         }
         if !self.listeners.is_empty() {
             self.notify_listeners(&CacheEvent::Deleted {

@@ -1,0 +1,58 @@
+//! The list of a service whose instances have all vanished.
+
+use std::thread;
+
+use zookeeper_blocking::recipes::Discovery;
+use zookeeper_blocking::recipes::discovery::{Picker, ServiceCache, ServiceInstance};
+
+use super::env::{PROMPTLY, TestEnv, ms};
+use crate::in_virtual_time;
+
+/// Returns the ids, and whether the list is fresh.
+fn settled(cache: &ServiceCache) -> (String, bool) {
+    thread::sleep(PROMPTLY);
+    (cache.instances().iter().map(|instance| &*instance.id).collect(), cache.is_fresh())
+}
+
+#[test]
+fn instances_that_vanish_together_are_kept_as_stale_until_one_registers() {
+    in_virtual_time(|sim| {
+        let client = TestEnv::new(sim).client();
+        let window = ms(10_000);
+        let discovery = Discovery::new(&client, "/services").expect("legal");
+        let register =
+            |id: &str| discovery.register(&ServiceInstance::new("mail").id(id)).expect("free");
+        let plain = discovery.open_cache("mail").expect("read");
+        let keeping = discovery.clone().keep_last_instances(window);
+        let busy = keeping.open_cache("mail").expect("read");
+        // Nobody reads this cache before the instances have vanished.
+        let idle = keeping.start_cache("mail").expect("open");
+        assert_eq!(settled(&busy), (String::new(), true));
+
+        let [a, b, c, retired] = ["a", "b", "c", "r"].map(register);
+        assert_eq!(settled(&busy), ("abcr".into(), true));
+        drop(retired);
+        thread::sleep(window * 2);
+        drop(c);
+        assert_eq!(settled(&busy), ("ab".into(), true));
+        let c = register("c");
+        drop(a);
+        assert_eq!(settled(&busy), ("bc".into(), true));
+        drop((b, c));
+        assert_eq!(settled(&busy), ("abc".into(), false));
+        assert_eq!(settled(&plain), (String::new(), true));
+
+        // Nodes that are no instances do not displace the list.
+        client.ensure_path("/services/mail/foreign").expect("created");
+        thread::sleep(window * 2);
+        client.delete_recursive("/services").expect("deleted");
+        assert_eq!(settled(&idle), ("abc".into(), false));
+        let picker = Picker::round_robin(&idle);
+        assert!(picker.pick().is_some() && !picker.is_fresh());
+
+        let d = register("d");
+        assert_eq!(settled(&idle), ("d".into(), true));
+        drop(d);
+        assert_eq!(settled(&idle), ("d".into(), false));
+    });
+}
