@@ -4,11 +4,18 @@
 //! ClickHouse Keeper closes the connection without a reply instead, and cannot continue a session.
 //! So on Keeper the client does not try any [`ServerFeature`] by itself. It recognises Keeper by
 //! the reply to the handshake, which lacks the read-only byte that ZooKeeper has sent since 3.4.
+//! [`MissingFeatures::refusal`] stops the callers' requests that would do harm there.
 
 use std::time::{Duration, Instant};
 
+use crate::proto::acl::Acl;
+use crate::proto::frame::REQUEST_BODY_OFFSET;
+use crate::proto::jute::Reader;
 use crate::proto::opcode::OpCode;
+use crate::session::failure::Failure;
 use crate::session::hosts::Host;
+use crate::session::merge::outgoing::split_frame;
+use crate::session::request::Request;
 
 /// A feature that old servers lack. After one refusal, the session does not try it again.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +33,7 @@ pub(crate) enum ServerFeature {
 /// The features that servers have refused.
 #[derive(Debug, Default)]
 pub(crate) struct MissingFeatures {
-    /// One bit for each [`ServerFeature`] that was refused in this session.
+    /// One bit for each [`ServerFeature`] that was refused in this session, and [`KEEPER_BIT`].
     pub(crate) in_session: u8,
     /// The hosts that lack multi_read. Each connection probes for multi_read, so this record is per
     /// host and not per session.
@@ -48,9 +55,14 @@ impl MissingFeatures {
         } as u8;
     }
 
-    /// Records that this session is on Keeper.
-    pub(crate) fn note_keeper(&mut self) {
-        self.in_session = u8::MAX;
+    /// Records the kind of server that has answered the handshake.
+    pub(crate) fn note_server(&mut self, is_keeper: bool) {
+        self.in_session = if is_keeper { u8::MAX } else { self.in_session & !KEEPER_BIT };
+    }
+
+    /// Forgets the refusals of a session that has ended.
+    pub(crate) fn note_session_ended(&mut self) {
+        self.in_session &= KEEPER_BIT;
     }
 
     /// Records that Keeper has closed the connection while `op` was the oldest request. The close
@@ -60,16 +72,51 @@ impl MissingFeatures {
         self.unanswered.push((op, now + UNANSWERED_TTL));
     }
 
+    /// Returns why `request` must not be sent to the current server. A batch is refused as a whole.
+    #[inline]
+    pub(crate) fn refusal<T, W>(&self, request: &Request<T, W>, now: Instant) -> Option<Failure> {
+        if self.in_session & KEEPER_BIT == 0 {
+            return None;
+        }
+        match request.op {
+            // No Keeper has these. Whether it has the other operations of 3.5 and later depends on
+            // its version and its feature flags. Source: `KeeperStorageImpl.cpp`.
+            OpCode::GetEphemerals | OpCode::GetAllChildrenNumber | OpCode::WhoAmI => {
+                Some(Failure::Unimplemented)
+            }
+            OpCode::SetAcl if sets_mixed_open_acl(&request.frame) => Some(Failure::MixedOpenAcl),
+            op if self.is_unanswered(op, now) => Some(Failure::Unimplemented),
+            _ => None,
+        }
+    }
+
     /// Whether Keeper has recently closed the connection instead of answering `op`. If so, sending
     /// `op` again would probably lose the session.
-    #[inline]
-    pub(crate) fn is_unanswered(&self, op: OpCode, now: Instant) -> bool {
+    fn is_unanswered(&self, op: OpCode, now: Instant) -> bool {
         self.unanswered.iter().any(|(of, until)| *of == op && now < *until)
     }
 
     pub(crate) fn contains(&self, feature: ServerFeature) -> bool {
         self.in_session & feature as u8 != 0
     }
+}
+
+/// Whether one of these `set_acl` requests has the open entry beside another entry. Keeper before
+/// September 2026 stores only the other entries, and the handshake does not reveal its version.
+///
+/// Source: Keeper's `fixupACL`.
+fn sets_mixed_open_acl(mut frames: &[u8]) -> bool {
+    let open = Acl::open();
+    while !frames.is_empty() {
+        let (frame, rest) = split_frame(frames);
+        frames = rest;
+        let mut body = Reader::new(frame.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
+        let acl = body.buffer().and_then(|_path| Acl::decode_all(&mut body)).unwrap_or_default();
+        if acl.contains(&open) && acl.iter().any(|entry| *entry != open) {
+            return true;
+        }
+    }
+    false
 }
 
 /// The servers that do not support multi_read. All others are probed on each connection, since a
@@ -117,6 +164,9 @@ impl OldServers {
         self.0.retain(|old| old.host != *host);
     }
 }
+
+/// Set if the server of the latest handshake was Keeper.
+pub(crate) const KEEPER_BIT: u8 = 128;
 
 /// How long the client avoids an opcode that made Keeper close the connection.
 const UNANSWERED_TTL: Duration = Duration::from_secs(60);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Acl, Client, Permissions, Transaction, op};
+use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, Transaction, Version, op};
 
 use crate::fixtures::hurried;
 use crate::support::keeper::Keeper;
@@ -46,4 +46,33 @@ fn acl_that_was_read_can_be_written_again() {
         assert_eq!(acl, [entry]);
         zk.call(op::Create::new(format!("{path}-copy")).acl(acl)).expect("a valid ACL");
     }
+}
+
+#[test]
+fn requests_that_no_keeper_knows_do_not_cost_the_session() {
+    let (_server, keeper, zk) = start();
+    let count = || op::GetAllChildrenNumber::new("/");
+    let batch = zk.submit_all([count(), count()]).expect("queued").map(Result::err);
+    let single = [zk.call(count()).err(), zk.get_ephemerals("/").err(), zk.who_am_i().err()];
+    for error in batch.chain(single) {
+        assert_eq!(error.expect("refused").code(), Some(Code::Unimplemented));
+    }
+    assert_eq!(keeper.fatal_requests(), [0; 0]);
+}
+
+#[test]
+fn entry_beside_the_open_one_locks_nobody_out() {
+    let (server, _keeper, zk) = start();
+    zk.ensure_path("/a").expect("created");
+    let reader = Acl::digest("ann", "secret", Permissions::READ);
+    let mixed = || op::SetAcl::new("/a", [Acl::open(), reader.clone()]);
+    let batch = zk.submit_all([op::SetAcl::new("/a", [Acl::open()]), mixed()]).expect("queued");
+    for result in batch.chain([zk.call(mixed())]) {
+        assert!(matches!(result, Err(Error::Invalid { .. })), "{result:?}");
+    }
+    zk.set_data("/a", "", Version::Any).expect("still open");
+
+    server.client().expect("serves").call(mixed()).expect("ZooKeeper keeps both entries");
+    zk.set_acl("/a", [Acl::open()], Version::Any).expect("the open entry alone");
+    zk.set_acl("/a", [Acl::read_open(), reader], Version::Any).expect("no open entry");
 }

@@ -87,8 +87,8 @@ impl IoThread {
     fn send(&mut self, submit: Submit, now: Instant) {
         if self.is_pipeline_broken(&submit) {
             self.refuse(submit, Failure::ConnectionLoss { sent: false });
-        } else if self.machine.missing.is_unanswered(submit.request.op, now) {
-            self.refuse(submit, Failure::Unimplemented);
+        } else if let Some(failure) = self.machine.missing.refusal(&submit.request, now) {
+            self.refuse(submit, failure);
         } else if submit.request.token.claim() {
             if let Some(pipeline) = &submit.pipeline {
                 pipeline.bind(self.connection_number);

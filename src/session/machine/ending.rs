@@ -191,7 +191,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.failed_logins = None;
         self.was_locked_out = false;
         self.may_have_ended = false;
-        self.missing.in_session = 0;
+        self.missing.note_session_ended();
         self.negotiated_timeout = self.options.timeout;
     }
 

@@ -60,9 +60,7 @@ impl<T, W: Clone> Machine<T, W> {
         };
         link.read_only = read_only;
         link.is_keeper = answer.read_only.is_none();
-        if link.is_keeper {
-            self.missing.note_keeper();
-        }
+        self.missing.note_server(link.is_keeper);
         link.heartbeat = Heartbeat::new(granted, now);
         self.authenticate(now, effects);
         Ok(())
