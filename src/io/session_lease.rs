@@ -27,7 +27,8 @@ pub enum Loss {
     /// The client was closed.
     #[error("the client was closed")]
     Closed,
-    /// A server reported that the session has expired.
+    /// A server reported that the session has expired, or the connection to ClickHouse Keeper was
+    /// lost.
     #[error("the session expired")]
     Expired,
     /// The process was forked. The session belongs to the parent process.

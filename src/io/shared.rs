@@ -30,7 +30,7 @@ use crate::io::task_queue::TaskQueue;
 use crate::security::Security;
 use crate::session::Request;
 use crate::session::counters::Counters;
-use crate::session::features::ServerFeature;
+use crate::session::features::{KEEPER_BIT, ServerFeature};
 use crate::session::state::SessionState;
 
 /// Shared by handles, watches, guards and the client's threads.
@@ -346,6 +346,11 @@ impl Shared {
     pub(crate) fn lacks_feature(&self, feature: ServerFeature, epoch: u64) -> bool {
         let word = self.missing_features.load(Ordering::Acquire);
         word >> 8 == epoch && word & feature as u64 != 0
+    }
+
+    /// Whether the server of the latest connection was ClickHouse Keeper.
+    pub(crate) fn is_keeper(&self) -> bool {
+        self.missing_features.load(Ordering::Acquire) & u64::from(KEEPER_BIT) != 0
     }
 
     /// Whether this process is a fork of the process that created the client. A forked child has no

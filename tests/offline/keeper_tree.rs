@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, Transaction, Version, op};
+use zookeeper_blocking::{Acl, Client, Code, Error, Loss, Permissions, Transaction, Version, op};
 
-use crate::fixtures::hurried;
+use crate::fixtures::{hurried, soon};
 use crate::support::keeper::Keeper;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -75,4 +76,15 @@ fn entry_beside_the_open_one_locks_nobody_out() {
     server.client().expect("serves").call(mixed()).expect("ZooKeeper keeps both entries");
     zk.set_acl("/a", [Acl::open()], Version::Any).expect("the open entry alone");
     zk.set_acl("/a", [Acl::read_open(), reader], Version::Any).expect("no open entry");
+}
+
+#[test]
+fn guard_is_lost_with_its_connection_and_its_release_waits_for_no_server() {
+    let (server, keeper, zk) = start();
+    let guard = Lock::new(&zk, "/lock").expect("legal").acquire().expect("free");
+    keeper.shut_down();
+    assert_eq!(server.children("/lock"), Some(Vec::new()));
+    assert_eq!(guard.wait_lost(soon()), Some(Loss::Expired));
+    let error = guard.release().expect_err("lost");
+    assert!(error.is_lost(), "{error}");
 }

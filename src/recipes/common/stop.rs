@@ -36,7 +36,11 @@ pub(crate) fn unless_silent<T>(
         if error.recipe() != Some(&RecipeError::Cancelled) || silence.lease.loss().is_none() {
             return error;
         }
-        let timeout = Error::Timeout { sent: error.applied() != Applied::No, at: call.at() };
+        let sent = error.applied() != Applied::No;
+        if silence.lease.loss() == Some(Loss::Expired) && client.scope().pinned_epoch.is_some() {
+            return Error::SessionExpired { sent, at: call.at() };
+        }
+        let timeout = Error::Timeout { sent, at: call.at() };
         timeout.with_cause("no server has confirmed the session in time")
     })
 }
@@ -54,7 +58,9 @@ impl Signal for SilenceSignal<'_> {
         // If the client or the handle's session has ended, the call reports that error instead.
         let is_open = !state.is_terminal() && loss != Loss::Closed;
         let pin = self.client.scope().pinned_epoch;
-        is_open && pin.is_none_or(|pin| pin == epoch && loss == Loss::Silence)
+        // On Keeper, the lease ends with the connection, before any server reports the expiry.
+        let is_unconfirmed = loss == Loss::Silence || self.client.shared().is_keeper();
+        is_open && pin.is_none_or(|pin| pin == epoch && is_unconfirmed)
     }
 
     fn waiters(&self) -> &Waiters {

@@ -134,7 +134,9 @@ impl Hold {
     /// any more: three quarters of the session timeout after the last write or
     /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So the
     /// deadline is valid even if the client's server is cut off from the leading server. It does
-    /// not cover a deleted node. Returns `None` if the lock is lost.
+    /// not cover a deleted node, or the shutdown of a member of
+    /// [ClickHouse Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None`
+    /// if the lock is lost.
     pub fn deadline(&self) -> Option<Instant> {
         self.held_node.poll_deadline()
     }

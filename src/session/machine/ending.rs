@@ -30,6 +30,9 @@ impl<T, W: Clone> Machine<T, W> {
         let Some(mut link) = self.link.take() else {
             return;
         };
+        // A member of Keeper that shuts down closes its clients' sessions, so their locks may be
+        // free already. No session outlasts its connection there anyway.
+        self.may_have_ended |= link.is_keeper && self.id != 0;
         let old_state = self.state;
         if old_state.is_connected() {
             self.enter(SessionState::Disconnected, effects);
