@@ -88,3 +88,13 @@ fn guard_is_lost_with_its_connection_and_its_release_waits_for_no_server() {
     let error = guard.release().expect_err("lost");
     assert!(error.is_lost(), "{error}");
 }
+
+#[test]
+fn deleting_the_whole_tree_skips_the_nodes_of_keeper() {
+    let (server, _keeper, zk) = start();
+    zk.ensure_path("/keepers/keeper").expect("created");
+    zk.delete_recursive("/").expect("deleted");
+    assert_eq!(server.children("/").expect("exists"), ["keeper", "zookeeper"]);
+    assert!(!server.client().expect("serves").is_system_node("/keeper"));
+    assert!(!zk.with_chroot("/app").expect("legal").is_system_node("/keeper"));
+}

@@ -104,9 +104,9 @@ impl Client {
     /// an error if the node does not exist.
     ///
     /// This is not atomic: other clients may see a partly deleted subtree, and nodes that they add
-    /// meanwhile are deleted too. For "/", everything except `/zookeeper` and the root itself is
-    /// deleted. The call timeout applies to each request, so a large subtree may take longer than
-    /// that. Many deletions share a request.
+    /// meanwhile are deleted too. For "/", everything except the root itself and the
+    /// [system nodes](Self::is_system_node) is deleted. The call timeout applies to each request,
+    /// so a large subtree may take longer than that. Many deletions share a request.
     ///
     /// Before this reports that there is nothing to delete, it lists the subtree again after a
     /// `sync`. A [read-only](SessionState::ReadOnly) server allows no `sync`, so `Ok(0)` may be
@@ -162,6 +162,20 @@ impl Client {
         }
     }
 
+    /// Whether the servers keep the node at `path` for themselves, so that a copy or a deletion of
+    /// the whole tree should skip it. These are `/zookeeper`, on ClickHouse Keeper also `/keeper`,
+    /// and the nodes below them. A handle with a chroot has no system nodes.
+    ///
+    /// Does not ask a server. The client recognises Keeper when it connects.
+    pub fn is_system_node(&self, path: &str) -> bool {
+        match path.strip_prefix('/').and_then(|names| names.split('/').next()) {
+            _ if self.chroot() != "/" => false,
+            Some("zookeeper") => true,
+            Some("keeper") => self.shared().is_keeper(),
+            _ => false,
+        }
+    }
+
     /// Deletes `nodes`, a subtree that begins with its root, and adds their number to `deleted`.
     /// The inner result is the server's first refusal other than `NoNode`. The outer result is an
     /// error that has stopped the deletes.
@@ -171,10 +185,10 @@ impl Client {
         deleted: &mut usize,
         call: &Call<'_>,
     ) -> Result<Result<()>> {
-        // Deleting "/" skips `/zookeeper`. Deleting a path inside `/zookeeper` skips nothing.
-        let is_whole_tree = self.chroot() == "/" && nodes.first().is_some_and(|root| root == "/");
-        let is_system = |path: &str| path == "/zookeeper" || path.starts_with("/zookeeper/");
-        let is_deletable = |path: &&String| *path != "/" && !(is_whole_tree && is_system(path));
+        // Deleting "/" skips the system nodes. Deleting a system node by its path skips nothing.
+        let is_whole_tree = nodes.first().is_some_and(|root| root == "/");
+        let is_deletable =
+            |path: &&String| *path != "/" && !(is_whole_tree && self.is_system_node(path));
         let mut nodes: Vec<_> = nodes.iter().filter(is_deletable).collect();
         // Delete the deepest nodes first. Nodes of one level can be deleted in any order, so many
         // transactions are in flight together. Delete the newest sequential nodes first, so that no
