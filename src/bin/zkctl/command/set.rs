@@ -54,10 +54,13 @@ impl Set {
                 Err(error) if error.is_no_node() => {}
                 written => break written?,
             }
-            match client.create_with_parents(op::Create::new(&path).data(&data).with_stat()) {
+            match client.create_with_parents(op::Create::new(&path).data(&data)) {
                 // Another client created it just now.
                 Err(error) if error.is_node_exists() => {}
-                created => break created?.stat.unwrap_or_default(),
+                Err(error) => return Err(error.into()),
+                Ok(_) if !self.stat => return Ok(()),
+                // Not every server can return the stat with the create.
+                Ok(_) => break client.get_children_with_stat(&path)?.1,
             }
         };
         if self.stat { print_stat(context, &path, &stat) } else { Ok(()) }
