@@ -10,6 +10,7 @@ mod elections;
 mod help;
 mod interactive;
 mod interrupted;
+mod keeper;
 mod large_nodes;
 mod lines;
 mod lock_faults;

@@ -213,7 +213,7 @@ impl TreeReader<'_> {
 
 /// Whether the server itself keeps the node, so that it is no part of the subtree at `root`.
 pub(super) fn is_system(client: &Client, root: &str, path: &str) -> bool {
-    root == "/" && client.chroot() == "/" && (path == SYSTEM || is_below(path, SYSTEM))
+    root == "/" && client.is_system_node(path)
 }
 
 /// A copy of an ACL that lacks its password hashes would lock everybody out.
@@ -248,8 +248,6 @@ impl Iterator for TreeReader<'_> {
     }
 }
 
-/// Where the server keeps its quotas and its configuration.
-const SYSTEM: &str = "/zookeeper";
 /// The most nodes in a batch.
 const MAX_NODES: usize = 1_000;
 /// A batch stops growing at this number of bytes.
