@@ -1,6 +1,7 @@
 //! The handle of a simulated process, and its faults.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, thread};
@@ -206,6 +207,18 @@ impl Process {
                 let flow = self.flow_faults_mut(kernel, direction);
                 flow.delay = nanos(delay);
                 flow.delayed_until = until;
+            },
+        );
+    }
+
+    /// Limits the bandwidth in one direction, until [`Sim::heal`](crate::Sim::heal). All
+    /// connections of the process share the bandwidth. 0 ends the limit.
+    pub fn limit_bandwidth(self, direction: Direction, bytes_per_second: u64) {
+        self.inject_fault(
+            format_args!("has {direction:?} limited to {bytes_per_second} bytes a second"),
+            |kernel| {
+                self.flow_faults_mut(kernel, direction).bytes_per_second =
+                    NonZeroU64::new(bytes_per_second);
             },
         );
     }

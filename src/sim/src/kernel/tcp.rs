@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU64;
 
 use libc::{
     EADDRINUSE, EADDRNOTAVAIL, EAGAIN, ECONNREFUSED, ECONNRESET, EINVAL, EISCONN, ENETUNREACH,
@@ -18,12 +19,27 @@ use super::{Kernel, ProcessId};
 /// How many bytes may be sent to a socket and not yet read.
 const WINDOW_BYTES: usize = 256 << 10;
 
+/// The size of the segments on a link of limited bandwidth.
+const SLOW_SEGMENT_BYTES: usize = 16 << 10;
+
 /// The faults of one direction of a process's connections.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct FlowFaults {
     pub(crate) held_until: Nanos,
     pub(crate) delay: Nanos,
     pub(crate) delayed_until: Nanos,
+    pub(crate) bytes_per_second: Option<NonZeroU64>,
+    /// When the bytes that were sent so far have passed the limited link.
+    busy_until: Nanos,
+}
+
+impl FlowFaults {
+    /// Puts `len` bytes on the link at the time `at`, and returns when they have passed it.
+    fn occupy(&mut self, len: usize, at: Nanos) -> Nanos {
+        let Some(rate) = self.bytes_per_second else { return at };
+        self.busy_until = self.busy_until.max(at) + len as u64 * 1_000_000_000 / rate;
+        self.busy_until
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -173,6 +189,7 @@ impl Kernel {
             return Err(EPIPE);
         }
         let peer = socket.peer.ok_or(EPIPE)?;
+        let is_slow = self.flow_faults(fd, peer).iter().any(|it| it.bytes_per_second.is_some());
         let peer = self.socket(peer)?;
         let len = bytes.len().min(WINDOW_BYTES - peer.unread_bytes);
         if len == 0 {
@@ -183,7 +200,10 @@ impl Kernel {
         if !is_heartbeat(bytes) {
             self.count_message();
         }
-        self.transmit(fd, Segment::Data(bytes[..len].to_vec())).map(|()| len)
+        for segment in bytes[..len].chunks(if is_slow { SLOW_SEGMENT_BYTES } else { len }) {
+            self.transmit(fd, Segment::Data(segment.to_vec()))?;
+        }
+        Ok(len)
     }
 
     pub(super) fn receive(&mut self, fd: Fd, into: &mut [u8], peek: bool) -> Result<usize> {
@@ -259,9 +279,23 @@ impl Kernel {
         [self.processes[from].link_faults.outgoing, self.processes[to].link_faults.incoming]
     }
 
+    /// Returns when a segment that is sent now has passed the links of limited bandwidth.
+    fn occupy_links(&mut self, from: Fd, to: Fd, segment: &Segment) -> Nanos {
+        let from = self.any_descriptor(from).owner;
+        let to = self.any_descriptor(to).owner;
+        match segment {
+            Segment::Data(bytes) if from != to => {
+                let sent = self.processes[from].link_faults.outgoing.occupy(bytes.len(), self.now);
+                self.processes[to].link_faults.incoming.occupy(bytes.len(), sent)
+            }
+            _ => self.now,
+        }
+    }
+
     fn transmit(&mut self, from: Fd, segment: Segment) -> Result<()> {
         let to = self.socket(from)?.peer.ok_or(ENOTCONN)?;
-        let mut due = self.now + self.network_rng.u64(self.max_latency / 8..self.max_latency);
+        let passed = self.occupy_links(from, to, &segment);
+        let mut due = passed + self.network_rng.u64(self.max_latency / 8..self.max_latency);
         for flow in self.flow_faults(from, to) {
             due = due.saturating_add(if self.now < flow.delayed_until { flow.delay } else { 0 });
         }
