@@ -15,6 +15,7 @@
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old lease remains lost.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -64,6 +65,26 @@ pub(crate) struct SessionLease {
     loss: OnceLock<Loss>,
     /// Woken when the IO thread ends the lease.
     pub(crate) waiters: Waiters,
+    /// The number of [`HolderMark`]s.
+    holder_count: AtomicUsize,
+}
+
+/// Shows the IO thread that a guard depends on the lease. A guard has an ephemeral node, so its
+/// session is not local to one server.
+#[derive(Debug)]
+pub(crate) struct HolderMark(Arc<SessionLease>);
+
+impl HolderMark {
+    pub(crate) fn new(lease: &Arc<SessionLease>) -> Self {
+        lease.holder_count.fetch_add(1, Ordering::Relaxed);
+        Self(lease.clone())
+    }
+}
+
+impl Drop for HolderMark {
+    fn drop(&mut self) {
+        self.0.holder_count.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// The IO thread's handle to the lease. Dropping the handle ends the lease.
@@ -81,7 +102,11 @@ impl Drop for LeaseGuard {
 impl SessionLease {
     /// Creates a lease that has already ended.
     pub(crate) fn ended(loss: Loss) -> Self {
-        Self { loss: loss.into(), waiters: Waiters::default() }
+        Self { loss: loss.into(), ..Self::default() }
+    }
+
+    pub(crate) fn has_holders(&self) -> bool {
+        self.holder_count.load(Ordering::Relaxed) > 0
     }
 
     pub(crate) fn loss(&self) -> Option<Loss> {

@@ -7,6 +7,10 @@
 //! connection counts as dead after 2T/3 without a received byte, busy or idle. The last third is
 //! left to reach another server before the session expires.
 //!
+//! Guards are lost before the session expires. So their holder leaves a silent server T/5 before
+//! the lease ends, provided that the server has owed a reply for 17T/40. For an idle holder, both
+//! times are the same.
+//!
 //! An overloaded server may throttle a `sync`, though never a ping. A throttled heartbeat is
 //! repeated at once, and then with a backoff of at most T/64.
 
@@ -18,11 +22,13 @@ use crate::backoff::Backoff;
 /// The timers of one connection. They read no clock, and use only the `now` that is passed in.
 #[derive(Clone, Debug)]
 pub(crate) struct Heartbeat {
-    /// These three durations are T/8, 2T/3 and 2T. Every turn of the IO loop needs them, so they
-    /// are calculated once.
+    /// These durations are T/8, 2T/3, 2T, T/5 and 17T/40. Every turn of the IO loop needs them, so
+    /// they are calculated once.
     ping_interval: Duration,
     max_silence: Duration,
     max_time_without_progress: Duration,
+    time_for_move: Duration,
+    min_silence_before_move: Duration,
     last_read: Instant,
     next_ping: Instant,
     /// The delay before the next heartbeat, if the server throttles a heartbeat now.
@@ -45,6 +51,8 @@ impl Heartbeat {
             ping_interval,
             max_silence: timeout * 2 / 3,
             max_time_without_progress: timeout * 2,
+            time_for_move: timeout / 5,
+            min_silence_before_move: timeout * 17 / 40,
             last_read: now,
             next_ping: now + ping_interval,
             retry_delay: Duration::ZERO,
@@ -112,6 +120,20 @@ impl Heartbeat {
     /// Returns the next time at which the timers must be checked.
     pub(crate) fn deadline(&self) -> Instant {
         self.dead_at().min(self.next_ping)
+    }
+
+    /// Returns when a holder leaves the server, unless bytes arrive first. `oldest_request` is the
+    /// send time of the oldest request in flight.
+    pub(crate) fn early_move_time(
+        &self,
+        oldest_request: Option<Instant>,
+        guards_lost_at: Instant,
+    ) -> Option<Instant> {
+        let oldest_ping = self.unanswered_pings.front().copied();
+        let silent_since = oldest_request.into_iter().chain(oldest_ping).min()?.max(self.last_read);
+        let at = (silent_since + self.min_silence_before_move)
+            .max(guards_lost_at.checked_sub(self.time_for_move)?);
+        if at < guards_lost_at { Some(at) } else { None }
     }
 
     fn dead_at(&self) -> Instant {

@@ -472,7 +472,7 @@ impl<T, W> Link<T, W> {
     }
 
     /// Returns the time at which the request at `position` was sent.
-    fn sent_at(&self, mut position: usize) -> Option<Instant> {
+    pub(crate) fn sent_at(&self, mut position: usize) -> Option<Instant> {
         for group in &self.send_groups {
             match position.checked_sub(group.count) {
                 Some(later) => position = later,

@@ -107,6 +107,8 @@ pub(crate) struct Search {
     /// The time at which the session of the last connection expires, unless a server accepts the
     /// session first. `None` without a session.
     session_expiry: Option<Instant>,
+    /// The time at which guards are lost, unless one of several servers accepts the session first.
+    pub(crate) guards_lost_at: Option<Instant>,
     /// Whether a server with a quorum has accepted the current session.
     has_session: bool,
     /// The timeout of that session.
@@ -222,6 +224,7 @@ impl Search {
             left_server: None,
             slow_address: None,
             session_expiry: None,
+            guards_lost_at: None,
             has_session: false,
             session_timeout: Duration::ZERO,
             leader_behind_since: None,
@@ -483,6 +486,7 @@ impl Search {
     pub(crate) fn session_expired(&mut self) {
         self.failures.reset(self.hosts.hosts());
         self.session_expiry = None;
+        self.guards_lost_at = None;
         self.has_session = false;
         self.left_server = None;
         self.diagnosis.clear();

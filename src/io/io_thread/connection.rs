@@ -304,6 +304,7 @@ impl IoThread {
         } else {
             client_log!(Debug, self.shared.label, "{host}: {why}");
         }
+        self.dialer.search.guards_lost_at = self.failover_deadline();
         self.dialer.search.lost(cause, reason, self.machine.timeout(), now);
         self.machine.disconnected(&mut self.effects);
         if self.when_disconnected == WhenDisconnected::Fail {

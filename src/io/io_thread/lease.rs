@@ -35,6 +35,26 @@ impl IoThread {
         until.checked_sub(session_lease::margin(self.machine.timeout()))
     }
 
+    /// Whether a guard depends on the lease.
+    pub(super) fn is_holder(&self) -> bool {
+        self.lease.as_ref().is_some_and(|lease| lease.0.has_holders())
+    }
+
+    /// Returns when the guards are lost. `None` without a guard, or without another server that
+    /// could save the guards.
+    pub(super) fn failover_deadline(&self) -> Option<Instant> {
+        if self.is_holder() && self.dialer.search.count_addresses() > 1 {
+            self.lease_until()
+        } else {
+            None
+        }
+    }
+
+    /// Returns when to leave a silent server in order to keep the guards.
+    pub(super) fn early_move_time(&self) -> Option<Instant> {
+        self.machine.early_move_time(self.failover_deadline()?)
+    }
+
     pub(super) fn begin_lease(&mut self) {
         let lease = LeaseGuard::default();
         self.shared.publish_lease(lease.0.clone());

@@ -366,6 +366,8 @@ impl IoThread {
     fn tick(&mut self, now: Instant) {
         if let Err(why) = self.machine.tick(now) {
             self.drain_and_close(DisconnectCause::Unusable, why, now);
+        } else if self.early_move_time().is_some_and(|at| now >= at) {
+            self.drain_and_close(DisconnectCause::Unusable, "the server does not respond", now);
         }
         self.leave_if_at_key_limit(now);
         self.leave_if_drained(now);
@@ -399,6 +401,7 @@ impl IoThread {
     fn next_deadline(&self) -> Option<Instant> {
         let timers = [
             self.machine.deadline(),
+            self.early_move_time(),
             self.lease.as_ref().and_then(|_| self.lease_until()),
             self.connection.as_ref().and_then(|c| c.leaving.as_ref().map(|l| l.deadline)),
             self.postponed.iter().map(|(at, _)| *at).min(),

@@ -33,13 +33,15 @@ use crate::deadline::Deadline;
 use crate::io::connect_hooks::ConnectHook;
 use crate::io::handoff::waiters::{Waiters, sleep};
 use crate::io::handoff::watch_events::WatchEvents;
-use crate::io::session_lease::Loss;
+use crate::io::session_lease::{HolderMark, Loss};
 use crate::proto::event::EventKind;
 
 /// The node of a guard.
 #[derive(Debug)]
 pub(crate) struct HeldNode {
     pub(crate) session: Session,
+    /// `None` while the node only waits for its turn.
+    mark: Option<HolderMark>,
     probe: Arc<NodeProbe>,
     watch: OnceLock<DeletionWatch>,
     stop_signal: OnceLock<StopSignal>,
@@ -85,6 +87,13 @@ struct DeletionWatch {
 impl HeldNode {
     /// `czxid` is the transaction that created the node.
     pub(crate) fn new(session: &Session, path: &str, czxid: i64) -> Self {
+        let mut node = Self::waiting(session, path, czxid);
+        node.mark_held();
+        node
+    }
+
+    /// Like [`new`](Self::new), for a node that still waits for its turn.
+    pub(crate) fn waiting(session: &Session, path: &str, czxid: i64) -> Self {
         let probe = Arc::new(NodeProbe {
             background: Background::of(session),
             path: path.to_owned(),
@@ -95,11 +104,17 @@ impl HeldNode {
         session.shared().connect_hooks.add(&probe);
         Self {
             session: session.clone(),
+            mark: None,
             probe,
             watch: OnceLock::new(),
             stop_signal: OnceLock::new(),
             work_failure: OnceLock::new(),
         }
+    }
+
+    /// Lets the client's deadlines follow the lease of the node's session.
+    pub(crate) fn mark_held(&mut self) {
+        self.mark = Some(HolderMark::new(self.session.lease()));
     }
 
     pub(crate) fn czxid(&self) -> i64 {

@@ -63,7 +63,7 @@ pub struct Hold {
 
 impl Hold {
     pub(crate) fn new(own_node: ProtectedNode) -> Self {
-        let held_node = HeldNode::new(&own_node.session, &own_node.path, own_node.fence);
+        let held_node = HeldNode::waiting(&own_node.session, &own_node.path, own_node.fence);
         Self {
             own_node,
             held_node: Box::new(held_node),
@@ -94,11 +94,12 @@ impl Hold {
         self
     }
 
-    /// Keeps an earlier [silence](Loss::Silence) from counting as a loss of the lock. The session
-    /// has survived that silence, and the lock was not held at the time.
+    /// Begins to hold the lock. An earlier [silence](Loss::Silence) does not count as a loss: the
+    /// session has survived that silence, and the lock was not held at the time.
     pub(crate) fn ignore_past_silence(&mut self) {
         self.own_node.session = self.own_node.session.with_current_lease();
         self.held_node.session = self.own_node.session.clone();
+        self.held_node.mark_held();
     }
 
     /// Deletes the node. A node that is already gone is no error. After an error, the delete

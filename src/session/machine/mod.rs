@@ -486,6 +486,17 @@ impl<T, W: Clone> Machine<T, W> {
         })
     }
 
+    /// Returns when to leave a silent server, if guards are lost at `guards_lost_at`. Returns
+    /// `None` if the server owes no reply, or if a move cannot save the guards.
+    pub(crate) fn early_move_time(&self, guards_lost_at: Instant) -> Option<Instant> {
+        let link = self.link.as_ref()?;
+        // ClickHouse Keeper cannot continue a session.
+        if link.is_keeper || matches!(link.phase, LinkPhase::Handshake | LinkPhase::Closing) {
+            return None;
+        }
+        link.heartbeat.early_move_time(link.sent_at(0), guards_lost_at)
+    }
+
     /// Restores the watches, then lets requests through. Call this once the server has accepted the
     /// session and the credentials.
     fn establish(&mut self, now: Instant, effects: &mut Effects<T, W>) {

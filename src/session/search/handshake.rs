@@ -1,6 +1,6 @@
 //! How long a server may take to reply to the handshake.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::backoff::Backoff;
 use crate::session::search::{DialRound, Search, SearchStage};
@@ -25,11 +25,21 @@ impl Search {
         left: Option<Duration>,
         timeout: Duration,
     ) -> Duration {
-        let time = self.compute_handshake_timeout(left, timeout);
+        let mut time = self.compute_handshake_timeout(left, timeout);
+        if let SearchStage::Handshake(server) = &self.stage {
+            time = time.min(self.max_wait_of_holder(server.since).unwrap_or(time));
+        }
         if let SearchStage::Handshake(server) = &mut self.stage {
             server.reply_deadline = server.since + time;
         }
         time
+    }
+
+    /// Returns the limit for one handshake or one backoff of a client whose guards can still be
+    /// saved: half of the time that the guards have left.
+    pub(super) fn max_wait_of_holder(&self, now: Instant) -> Option<Duration> {
+        let left = self.guards_lost_at?.checked_duration_since(now)?;
+        Some((left / 2).max(MIN_HANDSHAKE_TIMEOUT))
     }
 
     fn compute_handshake_timeout(&self, left: Option<Duration>, timeout: Duration) -> Duration {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use crate::backoff::jittered;
 use crate::session::hosts::Host;
 use crate::session::search::{
     DIAL_TIMEOUT, DialAttempt, DialRound, Lookup, STILL_CONNECTING, Search, SearchStage, SearchStep,
@@ -254,7 +255,10 @@ impl Search {
     /// so the duration of the last connection counts as part of the backoff.
     pub(super) fn begin_round(&mut self, since: Instant, now: Instant) {
         self.slow_rounds = if self.round.had_slow_handshake { self.slow_rounds + 1 } else { 0 };
-        let delay = self.backoff.next(self.hosts.len(), &mut self.rng);
+        let mut delay = self.backoff.next(self.hosts.len(), &mut self.rng);
+        if let Some(limit) = self.max_wait_of_holder(now).filter(|limit| *limit < delay) {
+            delay = jittered(limit, self.rng.f64());
+        }
         self.round = DialRound::new(self.hosts.len(), now.max(since + delay));
         self.failures.begin_round();
     }
@@ -293,7 +297,7 @@ impl Search {
     }
 
     /// Returns the number of known addresses. A name that was not resolved yet counts as one.
-    pub(super) fn count_addresses(&self) -> usize {
+    pub(crate) fn count_addresses(&self) -> usize {
         let more =
             self.known_addresses.iter().map(|(_, addresses)| addresses.len().saturating_sub(1));
         self.hosts.len() + more.sum::<usize>()
