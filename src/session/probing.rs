@@ -39,8 +39,22 @@ pub(crate) enum ProbeResult {
     /// Why these hosts close the client's connections. This is the result of a
     /// [`SearchStep::Diagnose`](crate::session::search::SearchStep::Diagnose).
     Causes(Vec<(Host, String)>),
+    /// The result of a
+    /// [`SearchStep::CheckFrozen`](crate::session::search::SearchStep::CheckFrozen).
+    Liveness(Liveness),
     /// No useful result.
     Inconclusive,
+}
+
+/// What is known about a server whose reply to a handshake is late.
+#[derive(Debug)]
+pub(crate) enum Liveness {
+    /// Nothing shows that the server is frozen.
+    NotFrozen,
+    /// The server does not answer `srvr` either, but no other server serves.
+    Frozen,
+    /// The server does not answer `srvr` either, and this other server serves.
+    FrozenBeside(Host, SocketAddr),
 }
 
 /// See the [module](self).

@@ -24,6 +24,7 @@
 
 mod diagnosis;
 mod failures;
+mod frozen;
 mod handshake;
 mod lookup;
 mod moves;
@@ -44,6 +45,7 @@ use crate::session::hosts::{Host, HostList, ReconnectDelay};
 use crate::session::probing::{ProbeKind, Probing};
 use crate::session::search::diagnosis::Diagnosis;
 use crate::session::search::failures::{HostFailures, STILL_RESOLVING};
+use crate::session::search::frozen::FrozenCheck;
 
 /// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +71,8 @@ pub(crate) enum ProbeAction {
     Warn(String),
     /// Give up the session: the ensemble has lost the data that the client has seen.
     GiveUpSession,
+    /// Give up the handshake: its server is [frozen], and another server serves.
+    SkipFrozen,
 }
 
 /// See the [module](self).
@@ -117,6 +121,7 @@ pub(crate) struct Search {
     leader_behind_since: Option<Instant>,
     probing: Probing,
     diagnosis: Diagnosis,
+    frozen_check: FrozenCheck,
     next_dial_id: usize,
     /// The time at which the search started.
     searching_since: Instant,
@@ -153,6 +158,8 @@ struct CurrentServer {
     was_confirmed: bool,
     /// The deadline for the server's reply to the handshake.
     reply_deadline: Instant,
+    /// Whether that reply has arrived.
+    has_replied: bool,
 }
 
 #[derive(Debug)]
@@ -230,6 +237,7 @@ impl Search {
             leader_behind_since: None,
             probing: Probing::new(now),
             diagnosis: Diagnosis::default(),
+            frozen_check: FrozenCheck::default(),
             next_dial_id: first_id,
             searching_since: now,
             report_at: now + FIRST_REPORT_DELAY,
@@ -257,7 +265,7 @@ impl Search {
         }
         if !matches!(self.stage, SearchStage::Dialing) {
             let is_due = self.resolve_at.is_some_and(|at| at <= now);
-            return if is_due { self.resolve_ahead(now) } else { None };
+            return if is_due { self.resolve_ahead(now) } else { self.start_due_frozen_check(now) };
         }
         if now >= self.report_at {
             // The interval doubles each time, since a client may wait for its servers for days.
@@ -296,7 +304,11 @@ impl Search {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let question = self.probing.deadline().into_iter().chain(self.diagnosis.deadline()).min();
         if !matches!(self.stage, SearchStage::Dialing) {
-            return question.into_iter().chain(self.resolve_at).min();
+            return question
+                .into_iter()
+                .chain(self.resolve_at)
+                .chain(self.frozen_check_deadline())
+                .min();
         }
         let dials = self.dials.iter().map(|dial| dial.wait_until.unwrap_or(dial.deadline));
         let lookups = self.lookups.iter().filter_map(|lookup| lookup.wait_until);
@@ -367,7 +379,9 @@ impl Search {
             since: now,
             was_confirmed,
             reply_deadline: now,
+            has_replied: false,
         };
+        self.schedule_frozen_check(address, now);
         self.stage = SearchStage::Handshake(server);
         self.has_changed_failures = true;
         Some(host)
@@ -442,6 +456,9 @@ impl Search {
                 let cause = if keeps_closing { DisconnectCause::Unusable } else { cause };
                 self.slow_address =
                     if cause == DisconnectCause::Unusable { Some(address) } else { None };
+                let may_be_local =
+                    cause != DisconnectCause::Unusable && self.guards_lost_at.is_none();
+                self.frozen_check.begin_search(if may_be_local { Some(address) } else { None });
                 self.begin_round(since, now);
                 self.failures.reset(self.hosts.hosts());
                 self.round.is_first = true;

@@ -111,6 +111,10 @@ impl IoThread {
                 self.close_connection(DisconnectCause::Left, "the session is given up", now);
                 self.machine.give_up_session(&mut self.effects);
             }
+            Some(ProbeAction::SkipFrozen) => {
+                let why = "no reply to the handshake in time";
+                self.close_connection(DisconnectCause::Unusable, why, now);
+            }
             None => {}
         }
         self.schedule_probe(now);

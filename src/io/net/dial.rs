@@ -23,7 +23,7 @@ use crate::proto::frame::Piece;
 use crate::secret::Secret;
 use crate::security::Prepared;
 use crate::session::hosts::{Host, HostList};
-use crate::session::probing::{ProbeKind, ProbeResult};
+use crate::session::probing::{Liveness, ProbeKind, ProbeResult};
 use crate::session::sasl::Mechanism;
 use crate::session::search::{DIAL_TIMEOUT, STILL_CONNECTING, Search, SearchStep};
 
@@ -121,6 +121,16 @@ impl Dialer {
                 SearchStep::Diagnose(hosts) => {
                     if !probe::diagnose(shared.clone(), hosts) {
                         self.search.on_probe_result(ProbeResult::Causes(Vec::new()), now);
+                    }
+                }
+                SearchStep::CheckFrozen { host, address } => {
+                    // A server that has completed a TLS handshake is not frozen.
+                    let hosts = self.search.hosts().to_vec();
+                    if shared.security.is_tls()
+                        || !probe::check_frozen(shared.clone(), host, address, hosts)
+                    {
+                        let result = ProbeResult::Liveness(Liveness::NotFrozen);
+                        self.search.on_probe_result(result, now);
                     }
                 }
                 SearchStep::Unrecoverable { refused } => {
@@ -237,6 +247,7 @@ impl Dialer {
         session_id: i64,
         now: Instant,
     ) -> Result<(), ConnectError> {
+        self.search.on_handshake_reply();
         let Piece::Frame(bytes) = reply else { return Ok(()) };
         let is_remembered = self.search.is_at_remembered_address();
         if !is_remembered && !self.search.may_return_to_left_server(now) {

@@ -3,7 +3,8 @@
 //! A client on a read-only server looks for a server with a quorum. If the servers keep closing a
 //! client's connections, the client finds out why, and whether the servers have lost transactions
 //! that the client has seen. A connected client may check whether a preferred host serves again,
-//! and whether the hosts are one ensemble.
+//! and whether the hosts are one ensemble. A client whose handshake gets no reply checks whether
+//! that server is frozen.
 
 mod foreign;
 mod srvr;
@@ -11,7 +12,7 @@ mod srvr;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::io::command::Command;
 use crate::io::detached;
@@ -20,7 +21,10 @@ use crate::io::net::probe::srvr::{PROBE_REPLY_TIMEOUT, ServerRole, ServerStatus}
 use crate::io::shared::Shared;
 use crate::security::Security;
 use crate::session::hosts::Host;
-use crate::session::probing::{ProbeKind, ProbeResult};
+use crate::session::probing::{Liveness, ProbeKind, ProbeResult};
+
+/// A server that needs longer for `srvr` counts as frozen, if another server does not.
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Runs the probe on a detached thread. The result arrives as [`Command::Probed`]. Returns false if
 /// no thread could be started.
@@ -48,6 +52,37 @@ pub(crate) fn diagnose(shared: Arc<Shared>, hosts: Vec<Host>) -> bool {
         };
         ProbeResult::Causes(hosts.into_iter().filter_map(explained).collect())
     })
+}
+
+/// Like [`start`], but asks whether the server at `address` is frozen, and which of `hosts` serves.
+pub(crate) fn check_frozen(
+    shared: Arc<Shared>,
+    host: Host,
+    address: SocketAddr,
+    hosts: Vec<Host>,
+) -> bool {
+    spawn_probe(shared, move |security| {
+        ProbeResult::Liveness(liveness(&host, address, &hosts, security))
+    })
+}
+
+fn liveness(host: &Host, address: SocketAddr, hosts: &[Host], security: &Security) -> Liveness {
+    let ask = |host: &Host, address| {
+        four_letter::query_at(address, host, "srvr", Instant::now() + LIVENESS_TIMEOUT, security)
+    };
+    let error = ask(host, address).err().map(|error| error.kind());
+    if !matches!(error, Some(ErrorKind::TimedOut | ErrorKind::WouldBlock)) {
+        return Liveness::NotFrozen;
+    }
+    let serves = |text: String| matches!(ServerStatus::parse(&text), ServerStatus::Serving(..));
+    for host in hosts {
+        for other in four_letter::addresses_of(host).unwrap_or_default() {
+            if other != address && ask(host, other).is_ok_and(serves) {
+                return Liveness::FrozenBeside(host.clone(), other);
+            }
+        }
+    }
+    Liveness::Frozen
 }
 
 fn spawn_probe(

@@ -20,6 +20,9 @@ pub(crate) enum SearchStep {
     /// Ask these hosts why they close connections, and report the result to
     /// `Search::on_probe_result`.
     Diagnose(Vec<Host>),
+    /// Find out whether this server is frozen, and report the result to
+    /// `Search::on_probe_result`.
+    CheckFrozen { host: Host, address: SocketAddr },
     /// Log that there has been no connection for this long. `Search::failed_hosts` returns the
     /// reasons.
     Report(Duration),

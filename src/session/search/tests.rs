@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::error::ConnectFailure;
-use crate::session::probing::ProbeResult;
+use crate::session::probing::{Liveness, ProbeResult};
 
 /// The behaviour of an address towards connection attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -203,6 +203,10 @@ impl Net {
                 SearchStep::Diagnose(_) => {
                     self.diagnosed.push(self.now - self.start);
                     self.search.on_probe_result(ProbeResult::Causes(Vec::new()), self.now);
+                }
+                SearchStep::CheckFrozen { .. } => {
+                    let result = ProbeResult::Liveness(Liveness::NotFrozen);
+                    self.search.on_probe_result(result, self.now);
                 }
                 SearchStep::Report(searching) => self.reports.push(searching.as_secs()),
                 SearchStep::Unrecoverable { refused } => {

@@ -23,6 +23,9 @@ impl Search {
             self.has_changed_failures = true;
             return None;
         }
+        if let ProbeResult::Liveness(liveness) = result {
+            return self.on_liveness(liveness, now);
+        }
         let kind = self.probing.answered(now)?;
         let behind_since = self.leader_behind_since.take().unwrap_or(now);
         if matches!(kind, ProbeKind::Preferred | ProbeKind::Foreign) {
