@@ -34,6 +34,8 @@ pub(crate) enum Owner<T> {
     Heartbeat,
     /// The `sync` that precedes the requests of a renewed session.
     CatchUp,
+    /// The write that shows whether the server has reached the epoch that the client has seen.
+    EpochCheck,
     /// The getEphemerals that measures the total size of the session's ephemeral paths.
     Ephemerals,
     CloseSession,
@@ -128,6 +130,8 @@ pub(crate) struct Link<T, W> {
     /// The SASL exchange, until it is complete.
     pub(crate) sasl: Option<Box<dyn Mechanism>>,
     pub(crate) probe: ProbeState,
+    /// Whether an [`Owner::EpochCheck`] precedes the probe, and has not passed yet.
+    pub(crate) needs_epoch_check: bool,
     /// Whether the server has lost its quorum.
     pub(crate) read_only: bool,
     /// The indices of the machine's credentials that were sent and are not acknowledged yet.
@@ -206,6 +210,7 @@ impl<T, W> Link<T, W> {
             reply_deadline: now + handshake_timeout,
             sasl: None,
             probe: ProbeState::Answered,
+            needs_epoch_check: false,
             read_only: false,
             auth_in_flight: VecDeque::new(),
             is_logged_in: false,

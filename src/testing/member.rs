@@ -115,8 +115,8 @@ impl Member {
     /// Makes this member the leader of a new epoch. As in any election, the members close their
     /// connections, and each session gets its whole timeout again. A single member has no epochs.
     ///
-    /// Until the epoch's first write, the followers report the old zxid. So they refuse a client
-    /// that has talked to the new leader.
+    /// Until the epoch's first write, the followers report the old zxid. So they refuse a
+    /// handshake with a zxid from the new leader.
     pub fn elect(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.elect(self.id, now))
     }

@@ -20,6 +20,12 @@
 //!
 //! In a renewed session, a `sync` precedes the probe, so that the client reads nothing older than
 //! what it has already seen.
+//!
+//! Until the first write after an election, the leader reports the start of its epoch as its zxid,
+//! and the followers refuse a client that has seen that zxid. So such a client offers its last real
+//! zxid in the handshake, and a transaction that changes nothing precedes the probe. The zxid of
+//! the reply shows whether the server has reached the epoch. A `sync` could not show that: it
+//! leaves a follower's zxid as it is, and a former leader answers it too.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +64,10 @@ impl<T, W: Clone> Machine<T, W> {
     /// Whether the server has accepted the session, but has not answered the multi_read probe yet.
     pub(crate) fn awaits_multi_read(&self) -> bool {
         let awaits = ProbeState::Sent(OpCode::MultiRead);
-        self.link.as_ref().is_some_and(|l| l.phase != LinkPhase::Handshake && l.probe == awaits)
+        self.link.as_ref().is_some_and(|link| {
+            // A failed check of the epoch says nothing about multi_read.
+            link.phase != LinkPhase::Handshake && link.probe == awaits && !link.needs_epoch_check
+        })
     }
 
     /// Whether the state is `Expired` because the client could not log in, and not because of a
@@ -263,6 +272,26 @@ impl<T, W: Clone> Machine<T, W> {
             self.previous_session_zxid = 0;
         } else if header.zxid < self.previous_session_zxid {
             return Err(protocol_error("the server is behind what this client has seen"));
+        }
+        self.establish_if_authenticated(now, effects);
+        Ok(())
+    }
+
+    /// Handles the reply to the transaction of a client that has seen the start of an epoch. The
+    /// last zxid stays, so that the watches report the changes after it.
+    pub(super) fn on_epoch_checked(
+        &mut self,
+        header: &ReplyHeader,
+        body: &[u8],
+        now: Instant,
+        effects: &mut Effects<T, W>,
+    ) -> Result<(), Disconnect> {
+        self.check_reply(OpCode::Multi, header.err, body)?;
+        if header.zxid < self.last_zxid {
+            return Err(protocol_error("the server is behind what this client has seen"));
+        }
+        if let Some(link) = &mut self.link {
+            link.needs_epoch_check = false;
         }
         self.establish_if_authenticated(now, effects);
         Ok(())

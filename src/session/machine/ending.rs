@@ -188,6 +188,7 @@ impl<T, W: Clone> Machine<T, W> {
         self.password = no_password();
         self.previous_session_zxid =
             self.previous_session_zxid.max(std::mem::take(&mut self.last_zxid));
+        self.last_transaction_zxid = 0;
         self.ephemerals = Ephemerals::default();
         self.first_timeout = None;
         self.lease_start = None;

@@ -7,7 +7,7 @@ use crate::proto::header::{self, XID_PING};
 use crate::proto::jute::Writer;
 use crate::proto::multi::MultiWriter;
 use crate::proto::opcode::OpCode;
-use crate::proto::request::WatchedRead;
+use crate::proto::request::{CheckRequest, WatchedRead};
 use crate::session::link::{Link, Owner, ProbeState};
 
 /// Sends the probe, unless it was already sent or is not needed. With `needs_sync`, a `sync`
@@ -15,6 +15,14 @@ use crate::session::link::{Link, Owner, ProbeState};
 pub(super) fn send_probe<T, W>(link: &mut Link<T, W>, needs_sync: bool, now: Instant) {
     let ProbeState::Due(op) = link.probe else { return };
     link.probe = ProbeState::Sent(op);
+    if link.needs_epoch_check {
+        // A transaction gets a zxid even if it changes nothing, or is refused.
+        link.send_internal(Owner::EpochCheck, OpCode::Multi, now, |out| {
+            let mut checks = MultiWriter::new(out);
+            CheckRequest { path: INTERNAL_PATH, version: -1 }.encode(&mut checks.op(OpCode::Check));
+            checks.finish();
+        });
+    }
     if needs_sync {
         send_sync(link, Owner::CatchUp, now);
     }

@@ -118,6 +118,8 @@ pub(crate) struct Machine<T, W> {
     /// either re-attached or fails.
     is_attaching: bool,
     last_zxid: i64,
+    /// While `last_zxid` is the start of an epoch: the last zxid that belongs to a transaction.
+    last_transaction_zxid: i64,
     /// The last zxid that earlier sessions have seen, or 0 once a server has caught up with that
     /// zxid. A new session may be local to a server that lags, and its handshake does not reveal
     /// the lag.
@@ -167,6 +169,7 @@ impl<T, W: Clone> Machine<T, W> {
             password: no_password(),
             is_attaching: false,
             last_zxid: 0,
+            last_transaction_zxid: 0,
             previous_session_zxid: 0,
             negotiated_timeout: options.timeout,
             first_timeout: None,
@@ -333,7 +336,9 @@ impl<T, W: Clone> Machine<T, W> {
         let mut link = Link::new(heartbeat, now, handshake_timeout, self.options.first_xid);
         link.sasl = self.mechanism.take();
         link.merge_policy.limit_frame_len(self.options.max_request);
-        link.probe = if self.login == LoginState::Awaited && self.auths.is_empty() {
+        let awaits_login = self.login == LoginState::Awaited && self.auths.is_empty();
+        link.needs_epoch_check = is_epoch_start(self.last_zxid) && !awaits_login;
+        link.probe = if awaits_login {
             // Servers that can require a login know multi_read.
             if self.merge_reads {
                 link.merge_policy.start();
@@ -341,14 +346,18 @@ impl<T, W: Clone> Machine<T, W> {
             ProbeState::Answered
         } else if self.merge_reads {
             ProbeState::Due(OpCode::MultiRead)
-        } else if self.may_need_sasl || self.previous_session_zxid > 0 {
+        } else if self.may_need_sasl || self.previous_session_zxid > 0 || link.needs_epoch_check {
             ProbeState::Due(OpCode::Ping)
         } else {
             ProbeState::Answered
         };
         let timeout = self.options.timeout.min(self.first_timeout.unwrap_or(Duration::MAX));
         let request = ConnectRequest {
-            last_zxid: self.last_zxid,
+            last_zxid: if link.needs_epoch_check {
+                self.last_transaction_zxid
+            } else {
+                self.last_zxid
+            },
             timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             session_id: self.id,
             password: self.password.expose(),
@@ -572,6 +581,11 @@ impl<T, W> std::fmt::Debug for Machine<T, W> {
 
 fn ended_event(path: &Arc<str>, state: SessionState) -> WatchedEvent {
     WatchedEvent::own(EventKind::Ended, path, state)
+}
+
+/// Whether the zxid has an epoch, and a counter of 0.
+fn is_epoch_start(zxid: i64) -> bool {
+    zxid > 0 && zxid.trailing_zeros() >= 32
 }
 
 fn protocol_error(what: &str) -> Disconnect {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{Effects, Machine, ended_event, protocol_error};
+use super::{Effects, Machine, ended_event, is_epoch_start, protocol_error};
 use crate::proto::body::Body;
 use crate::proto::code::Code;
 use crate::proto::event::{EventKind, WatcherEvent};
@@ -74,6 +74,9 @@ impl<T, W: Clone> Machine<T, W> {
     /// read-only server's refusal of a write, which overtakes other replies.
     fn record_zxid(&mut self, header: &ReplyHeader) {
         if header.zxid > 0 && Code::from_raw(header.err) != Code::NotReadOnly {
+            if is_epoch_start(header.zxid) && !is_epoch_start(self.last_zxid) {
+                self.last_transaction_zxid = self.last_zxid;
+            }
             self.last_zxid = header.zxid;
         }
     }
@@ -321,6 +324,7 @@ impl<T, W: Clone> Machine<T, W> {
                 self.on_heartbeat_reply(header.err, at, now);
                 self.check_reply(sent.op, header.err, body)
             }
+            Owner::EpochCheck => self.on_epoch_checked(header, body, now, effects),
             Owner::CatchUp => self.on_caught_up(header, now, effects),
             Owner::Ephemerals => {
                 self.on_ephemerals(body.len(), effects);
