@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use crate::proto::buffer::Buffer;
 use crate::proto::frame;
 use crate::proto::header::ReplyHeader;
 use crate::proto::merged;
@@ -18,6 +19,7 @@ use crate::session::failure::Failure;
 use crate::session::heartbeat::Heartbeat;
 use crate::session::merge::outgoing::{Outgoing, split_frame};
 use crate::session::merge::policy::{MergePolicy, ReadId};
+use crate::session::read_window::ReadWindow;
 use crate::session::replays::Replays;
 use crate::session::request::Change;
 use crate::session::sasl::Mechanism;
@@ -160,7 +162,21 @@ pub(crate) struct Link<T, W> {
     /// The number of merged reads in flight that have no frame of their own.
     joined_read_count: usize,
     pub(crate) replays: Replays,
+    pub(crate) read_window: ReadWindow,
+    open_batch: Option<OpenBatch<T>>,
     out: Outgoing,
+}
+
+/// A batch whose last frames wait for room in the read window.
+#[derive(Debug)]
+struct OpenBatch<T> {
+    frames: Buffer,
+    /// The size of the frames that are queued already.
+    queued_len: usize,
+    /// The number of the other frames.
+    left: u32,
+    op: OpCode,
+    token: T,
 }
 
 /// Reads in one frame. They have consecutive xids, and the frame has the xid of the first read.
@@ -225,6 +241,8 @@ impl<T, W> Link<T, W> {
             merged: VecDeque::new(),
             joined_read_count: 0,
             replays: Replays::default(),
+            read_window: ReadWindow::new(now),
+            open_batch: None,
             out: Outgoing::default(),
         }
     }
@@ -269,6 +287,9 @@ impl<T, W> Link<T, W> {
     ) {
         let xid = self.next_xid;
         self.next_xid = next_xid(xid);
+        if ReadWindow::counts(sent.op) {
+            self.read_window.on_read_sent(now);
+        }
         if let Some(change) = change {
             sent.kind = SentKind::ChangesWatches;
             self.changes.push_back((xid, change));
@@ -327,26 +348,58 @@ impl<T, W> Link<T, W> {
         is_duplicate
     }
 
-    /// Assigns the next xids to the frames in `batch` and queues them. `token` belongs to the whole
-    /// batch.
-    pub(crate) fn send_batch(
-        &mut self,
-        batch: &[u8],
-        token: T,
-        count: u32,
-        op: OpCode,
-        now: Instant,
-    ) {
-        let mut frames = batch;
-        let mut token = Some(token);
-        for left in (0..count).rev() {
-            let ends_batch = left == 0;
-            let last_token = if ends_batch { token.take() } else { None };
-            let owner = last_token.map_or(Owner::InBatch, Owner::User);
-            let (frame, rest) = split_frame(frames);
-            frames = rest;
-            self.send(frame, Sent { ends_batch, ..Sent::new(owner, op) }, None, now);
+    /// Begins a batch, whose `count` frames [`continue_batch`](Self::continue_batch) then queues.
+    /// `token` belongs to the whole batch.
+    pub(crate) fn begin_batch(&mut self, frames: Buffer, token: T, count: u32, op: OpCode) {
+        debug_assert!(self.open_batch.is_none());
+        self.open_batch = Some(OpenBatch { frames, queued_len: 0, left: count, op, token });
+    }
+
+    /// Queues as many frames of the open batch as the read window allows. Heartbeats overtake the
+    /// other frames.
+    #[inline]
+    pub(crate) fn continue_batch(&mut self, is_holder: bool, now: Instant) {
+        if self.open_batch.is_some() {
+            self.queue_batch_until(|link| link.is_window_full(is_holder), now);
         }
+    }
+
+    /// Queues the rest of the open batch, before a request that must not overtake it.
+    #[inline]
+    pub(crate) fn finish_batch(&mut self) {
+        if self.open_batch.is_some() {
+            // An earlier time than the true one only shortens the lease.
+            let at = self.send_groups.back().map_or(self.handshake_at, |group| group.at);
+            self.queue_batch_until(|_| false, at);
+        }
+    }
+
+    fn queue_batch_until(&mut self, must_wait: impl Fn(&Self) -> bool, now: Instant) {
+        let Some(mut batch) = self.open_batch.take() else { return };
+        while !must_wait(self) {
+            let (frame, _) = split_frame(batch.frames.get(batch.queued_len..).unwrap_or_default());
+            if batch.left <= 1 {
+                let sent = Sent::new(Owner::User(batch.token), batch.op);
+                return self.send(frame, Sent { ends_batch: true, ..sent }, None, now);
+            }
+            self.send(frame, Sent::new(Owner::InBatch, batch.op), None, now);
+            batch.queued_len += frame.len();
+            batch.left -= 1;
+        }
+        self.open_batch = Some(batch);
+    }
+
+    #[inline]
+    fn is_window_full(&self, is_holder: bool) -> bool {
+        self.read_window.is_full(is_holder, self.merge_policy.is_on())
+    }
+
+    /// Whether new requests should wait until some of the reads in flight are answered.
+    #[inline]
+    pub(crate) fn is_saturated(&self, is_holder: bool) -> bool {
+        self.open_batch.is_some()
+            || self.is_window_full(is_holder)
+            || self.merge_policy.is_saturated()
     }
 
     /// Returns the buffer for the replies of the first batch in the queue.
@@ -517,6 +570,7 @@ impl<T, W> Link<T, W> {
 
     /// Removes and returns everything in flight, oldest first.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = LostRequest<'_, T, W>> + '_ {
+        self.finish_batch();
         let Self { out, in_flight, changes, send_groups, merged, .. } = self;
         send_groups.clear();
         let merged: HashSet<i32> = merged.drain(..).map(|merged| merged.xid).collect();

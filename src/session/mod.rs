@@ -17,6 +17,7 @@
 //! | which server is tried next, and when? | [`search`]; [`hosts`] decides the order |
 //! | which request does a reply answer? | `match_reply` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
+//! | how many reads may be in flight? | [`read_window`] |
 //! | what happens to watches when the connection is lost? | [`watches`] |
 //! | what is counted for `Client::stats`? | [`counters`] |
 //! | what do the servers lack? | [`features`] |
@@ -45,6 +46,7 @@ pub(crate) mod machine;
 pub(crate) mod merge;
 mod outcome;
 pub(crate) mod probing;
+mod read_window;
 pub(crate) mod replays;
 mod request;
 pub(crate) mod sasl;

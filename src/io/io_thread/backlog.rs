@@ -1,5 +1,5 @@
 //! The requests that are not sent yet: they wait for a connection, for space in the outgoing
-//! buffer, for the reply to merged reads, or for the end of a backoff.
+//! buffer, for the replies to reads, or for the end of a backoff.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -24,6 +24,8 @@ impl IoThread {
         if submit.epoch != self.machine.epoch() {
             return self.refuse(submit, Failure::SessionExpired { sent: false });
         }
+        // The caller may have acquired a guard since the last turn.
+        self.machine.is_holder = self.is_holder();
         if self.can_send() && self.backlog.is_empty() {
             self.send(submit, now);
         } else if self.machine.is_serving() || self.waits_for_connection(&submit) {

@@ -314,8 +314,9 @@ impl IoThread {
     /// Reads from the socket, and carries out the effects.
     fn receive(&mut self, now: Instant) -> ReadResult {
         self.machine.needs_leader = self.sync_heartbeats && self.shared.is_lease_in_use();
+        self.machine.is_holder = self.is_holder();
         let arrived = self.read_socket(now);
-        // The replies may have made room for more merged reads.
+        // The replies may have made room for more reads.
         self.send_backlog(now);
         self.apply_effects(now);
         if self.deliveries.take_woken_flag() {

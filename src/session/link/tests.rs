@@ -101,7 +101,8 @@ fn refusal_that_overtook_in_a_batch_has_its_turn_also_where_xids_wrap() {
         batch.extend_from_slice(&8_i32.to_be_bytes());
         batch.extend_from_slice(&[0; 8]);
     }
-    link.send_batch(&batch, 7, 4, OpCode::GetData, Instant::now());
+    link.begin_batch(Buffer::copy_of(&batch), 7, 4, OpCode::GetData);
+    link.finish_batch();
     // The last xid before the wrap-around, and the first one after it.
     assert!(matches!(link.match_reply(&header(i32::MAX, -6)), ReplyMatch::Deferred));
     assert!(matches!(link.match_reply(&header(1, -6)), ReplyMatch::Deferred));

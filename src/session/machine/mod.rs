@@ -134,6 +134,8 @@ pub(crate) struct Machine<T, W> {
     throttled_at: Option<Instant>,
     /// Whether only replies of the leader extend the lease, and the heartbeat is a `sync`.
     pub(crate) needs_leader: bool,
+    /// Whether a guard depends on the lease.
+    pub(crate) is_holder: bool,
     /// Whether the session may have ended before its timeout: a server has reported the session
     /// expired, or was asked to close it. Only an accepted handshake proves that the session is
     /// still valid.
@@ -176,6 +178,7 @@ impl<T, W: Clone> Machine<T, W> {
             lease_start: None,
             throttled_at: None,
             needs_leader: false,
+            is_holder: false,
             may_have_ended: false,
             auths: Vec::new(),
             mechanism: None,
@@ -278,9 +281,9 @@ impl<T, W: Clone> Machine<T, W> {
         self.link.as_ref().is_some_and(|link| link.phase == LinkPhase::Serving)
     }
 
-    /// Whether new requests should wait until some of the merged reads in flight are answered.
+    /// Whether new requests should wait until some of the reads in flight are answered.
     pub(crate) fn is_saturated(&self) -> bool {
-        self.link.as_ref().is_some_and(|link| link.merge_policy.is_saturated())
+        self.link.as_ref().is_some_and(|link| link.is_saturated(self.is_holder))
     }
 
     pub(crate) fn output(&self) -> &[u8] {
@@ -394,8 +397,10 @@ impl<T, W: Clone> Machine<T, W> {
         }
         let should_measure =
             self.ephemerals.add_created_paths(op, &frame, self.options.max_request);
+        link.finish_batch();
         if count != 1 {
-            link.send_batch(&frame, token, count, op, now);
+            link.begin_batch(frame, token, count, op);
+            link.continue_batch(self.is_holder, now);
         } else {
             if let Some(change) = change.as_deref() {
                 self.watches.before_send(change, &mut frame);
@@ -511,6 +516,8 @@ impl<T, W: Clone> Machine<T, W> {
     fn establish(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         link.phase = LinkPhase::Serving;
+        let handshake_time = now.saturating_duration_since(link.handshake_at);
+        link.read_window.set_times(self.negotiated_timeout, handshake_time);
         // The series of failed logins ends only at a server with a quorum. A read-only server can
         // neither release the session's locks nor end the session.
         if !link.read_only {

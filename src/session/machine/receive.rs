@@ -22,6 +22,7 @@ use crate::session::failure::Failure;
 use crate::session::link::{AnsweredRequest, Link, LinkPhase, Owner, ReplyMatch, next_xid};
 use crate::session::merge::policy::DEFAULT_RESULT_LEN;
 use crate::session::outcome::{Outcome, Reply};
+use crate::session::read_window::ReadWindow;
 use crate::session::request::{Arming, Change};
 use crate::session::watches::{ServerRepair, WatchId, WatchKind};
 
@@ -47,9 +48,13 @@ impl<T, W: Clone> Machine<T, W> {
         }
         link.heartbeat.on_frame(now);
         match piece {
-            Piece::Frame(bytes) => self.on_frame(bytes, now, effects),
-            Piece::Oversize { head, len } => self.on_oversize(head, len, now, effects),
+            Piece::Frame(bytes) => self.on_frame(bytes, now, effects)?,
+            Piece::Oversize { head, len } => self.on_oversize(head, len, now, effects)?,
         }
+        if let Some(link) = &mut self.link {
+            link.continue_batch(self.is_holder, now);
+        }
+        Ok(())
     }
 
     /// Extends the lease after a reply to a request that was sent at `sent`. A reply from a server
@@ -253,7 +258,7 @@ impl<T, W: Clone> Machine<T, W> {
     ) -> Result<(), Disconnect> {
         let header =
             &ReplyHeader { err: self.note_missing_feature(sent.op, header.err), ..*header };
-        self.note_result_len(sent.op, body.len());
+        self.note_result_len(sent.op, body.len(), at, now);
         // A SASL token does not renew the session on the server: see
         // `ZooKeeperServer.processPacket`.
         if !matches!(sent.owner, Owner::Sasl) {
@@ -348,13 +353,15 @@ impl<T, W: Clone> Machine<T, W> {
         }
     }
 
-    /// Lets an unexpectedly large result limit the merging of reads.
+    /// Lets the result of a read, which was sent at `sent`, limit the later reads.
     #[inline]
-    fn note_result_len(&mut self, op: OpCode, len: usize) {
+    fn note_result_len(&mut self, op: OpCode, len: usize, sent: Instant, now: Instant) {
+        let Some(link) = &mut self.link else { return };
+        if ReadWindow::counts(op) {
+            link.read_window.on_read_reply(len, sent, now);
+        }
         if len > DEFAULT_RESULT_LEN {
-            if let Some(link) = &mut self.link {
-                link.merge_policy.note_result(op, len);
-            }
+            link.merge_policy.note_result(op, len);
         }
     }
 
@@ -479,7 +486,7 @@ impl<T, W: Clone> Machine<T, W> {
         now: Instant,
         effects: &mut Effects<T, W>,
     ) -> Result<(), Disconnect> {
-        self.note_result_len(sent.op, len);
+        self.note_result_len(sent.op, len, at, now);
         match sent.owner {
             Owner::User(_) | Owner::InBatch => {
                 self.extend_lease_after_reply(sent.op, header.err, at);

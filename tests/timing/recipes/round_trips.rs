@@ -96,6 +96,9 @@ fn queues_cost_few_round_trips_however_many_items() {
     in_virtual_time(|sim| {
         let (proxy, client) = far(&TestEnv::new(sim));
         let plain = Queue::new(&client, "/plain").expect("legal");
+        // The first bulk read of a connection measures the replies, which costs a round trip.
+        let read = || client.get_many(["/"; 100]).expect("answered");
+        assert_eq!([trips(&proxy, read), trips(&proxy, read)], [2, 1]);
         let delays = Queue::new(&client, "/delays").expect("legal").kind(QueueKind::Delay);
         for (queue, item) in [(plain, Item::new("x")), (delays, Item::new("x").delay(ms(0)))] {
             queue.put(item.clone()).expect("put");
@@ -125,7 +128,8 @@ fn locking_queue_costs_few_round_trips_however_many_items() {
         queue.put_many(["x"; 91]).expect("put");
         let _first = queue.get().expect("there");
         let mut held = Vec::new();
-        assert_eq!(trips(&proxy, || held = queue.try_get_many(100).expect("answered")), 3);
+        // A client that holds an item measures the replies first, which costs a round trip.
+        assert_eq!(trips(&proxy, || held = queue.try_get_many(100).expect("answered")), 3 + 1);
         assert_eq!(held.len(), 90);
         assert_eq!(proxy.counts().to_server.requests(), 3 + 2 * 90, "a sync and two lists first");
     });

@@ -11,7 +11,7 @@ use crate::proto::{merged, multi};
 
 impl Fixture {
     /// Returns a machine that serves, and merges reads.
-    fn merging() -> Self {
+    pub(super) fn merging() -> Self {
         Self::merging_with(options())
     }
 
@@ -314,12 +314,13 @@ fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
     let mut fixture = Fixture::merging();
     fixture.read_first(1);
     (0..200).for_each(|token| fixture.get_at(["/a", "/b"][token as usize % 2], token));
-    assert!(fixture.machine.is_saturated());
+    let waits = |it: &Fixture| it.machine.link.as_ref().unwrap().merge_policy.is_saturated();
+    assert!(waits(&fixture));
     let first = fixture.wrote().remove(0);
     fixture.pass(50);
     fixture.reply(first.xid, 1, 0, &results(&[0; 8])).unwrap();
     (0..20).for_each(|token| fixture.get_at(["/a", "/b"][token as usize % 2], token));
-    assert!(!fixture.machine.is_saturated());
+    assert!(!waits(&fixture));
 }
 
 #[test]

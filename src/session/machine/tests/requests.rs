@@ -317,6 +317,46 @@ fn a_batch_is_reported_once_after_its_last_reply() {
 }
 
 #[test]
+fn a_heartbeat_overtakes_the_rest_of_a_batch_that_waits_for_the_window() {
+    let mut fixture = Fixture::serving();
+    fixture.machine.is_holder = true;
+    fixture.machine.needs_leader = true;
+    fixture.batch(20, 1);
+    assert_eq!(fixture.wrote().len(), 16);
+    assert!(fixture.machine.is_saturated());
+    fixture.pass(750);
+    fixture.machine.tick(fixture.now).unwrap();
+    assert_eq!(fixture.wrote_ops(), [OpCode::Sync.raw()]);
+    for xid in 1..=21 {
+        fixture.reply(xid, 5, 0, b"").unwrap();
+        assert_eq!(fixture.wrote().len(), usize::from(xid <= 4));
+    }
+    assert_eq!(fixture.observed(), [Observed::AnsweredAll(1, vec![Ok(0); 20])]);
+}
+
+#[test]
+fn the_rest_of_a_batch_precedes_credentials_and_the_close_and_ends_with_its_connection() {
+    let waiting = || {
+        let mut fixture = Fixture::merging();
+        fixture.batch(17, 1);
+        fixture.wrote();
+        fixture
+    };
+    let mut fixture = waiting();
+    fixture.machine.add_auth("digest".into(), "a:b".into(), None);
+    assert_eq!(fixture.wrote_ops(), [OpCode::GetData.raw(), OpCode::Auth.raw()]);
+
+    let mut fixture = waiting();
+    fixture.machine.close_session(fixture.now);
+    assert_eq!(fixture.wrote_ops(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
+
+    let mut fixture = waiting();
+    fixture.machine.disconnected(&mut fixture.effects);
+    let lost = Err(Failure::ConnectionLoss { sent: true });
+    assert!(fixture.observed().contains(&Observed::AnsweredAll(1, vec![lost; 17])));
+}
+
+#[test]
 fn a_lost_connection_leaves_the_answers_that_came_and_fails_the_rest() {
     let mut fixture = Fixture::serving();
     fixture.batch(3, 1);

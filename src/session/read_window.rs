@@ -1,0 +1,167 @@
+//! How many reads of data or children may be in flight.
+//!
+//! Replies in flight have two costs. The reply to a heartbeat waits behind them, which can cost a
+//! holder its guards. And the server keeps a copy of each merged result until the client has taken
+//! it. A client that neither holds anything nor merges reads has no window.
+//!
+//! The size of a reply is not known in advance. So the window starts at [`MIN_READS`]. Whenever at
+//! least that many reads are in flight, their replies form a sample, which sets the next window:
+//!
+//! | client | the window has as many reads as |
+//! |---|---|
+//! | any | fit into [`MAX_BYTES`] |
+//! | a holder, also | arrive within T/16 and two handshakes; at most [`MAX_GROWTH`] times the sample |
+//!
+//! A holder's window starts anew after a pause, because the next nodes may be larger.
+
+use std::time::{Duration, Instant};
+
+use crate::proto::opcode::OpCode;
+
+/// The window of one connection; see the [module](self).
+#[derive(Debug)]
+pub(crate) struct ReadWindow {
+    in_flight: usize,
+    limit: usize,
+    holder_limit: usize,
+    /// How long the replies in flight to a holder may take.
+    max_delay: Duration,
+    sample: Option<Sample>,
+    /// The end of the last sample.
+    sampled_at: Instant,
+}
+
+/// The replies to the reads that were in flight together.
+#[derive(Debug)]
+struct Sample {
+    since: Instant,
+    /// The time at which the sample ends even if replies are missing.
+    deadline: Instant,
+    reads: usize,
+    replies: usize,
+    bytes: usize,
+}
+
+impl ReadWindow {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            in_flight: 0,
+            limit: MIN_READS,
+            holder_limit: MIN_READS,
+            max_delay: Duration::ZERO,
+            sample: None,
+            sampled_at: now,
+        }
+    }
+
+    /// Whether requests with this opcode count, because their replies may be large.
+    #[inline]
+    pub(crate) fn counts(op: OpCode) -> bool {
+        use OpCode::{GetChildren, GetChildren2, GetData, MultiRead};
+        matches!(op, GetData | GetChildren | GetChildren2 | MultiRead)
+    }
+
+    /// Sets the session timeout, and the time that the handshake took. The latter stands for the
+    /// distance to the server, which no smaller window would shorten.
+    pub(crate) fn set_times(&mut self, timeout: Duration, handshake: Duration) {
+        self.max_delay = timeout / 16 + (handshake * 2).min(timeout / 4);
+    }
+
+    #[inline]
+    pub(crate) fn is_full(&self, is_holder: bool, merges_reads: bool) -> bool {
+        if is_holder {
+            self.in_flight >= self.holder_limit
+        } else {
+            merges_reads && self.in_flight >= self.limit
+        }
+    }
+
+    #[inline]
+    pub(crate) fn on_read_sent(&mut self, now: Instant) {
+        self.in_flight += 1;
+        if self.in_flight == MIN_READS && self.sample.is_none() && now > self.sampled_at + MAX_PAUSE
+        {
+            self.holder_limit = MIN_READS;
+        }
+    }
+
+    /// Notes a reply of `len` bytes to a read that was sent at `sent`.
+    #[inline]
+    pub(crate) fn on_read_reply(&mut self, len: usize, sent: Instant, now: Instant) {
+        if self.in_flight >= MIN_READS || self.sample.is_some() {
+            self.add_to_sample(len, sent, now);
+        }
+        self.in_flight = self.in_flight.saturating_sub(1);
+    }
+
+    fn add_to_sample(&mut self, len: usize, sent: Instant, now: Instant) {
+        let sample = self.sample.get_or_insert_with(|| {
+            let since = sent.max(self.sampled_at);
+            let deadline = now + self.max_delay;
+            Sample { since, deadline, reads: self.in_flight, replies: 0, bytes: 0 }
+        });
+        sample.replies += 1;
+        sample.bytes = sample.bytes.saturating_add(len);
+        if sample.replies < sample.reads && sample.bytes < MAX_BYTES && now < sample.deadline {
+            return;
+        }
+        self.limit = (MAX_BYTES / (sample.bytes / sample.replies).max(1)).max(MIN_READS);
+        let took = now.saturating_duration_since(sample.since);
+        let growth = self.max_delay.div_duration_f64(took).min(MAX_GROWTH);
+        self.holder_limit =
+            ((sample.replies as f64 * growth) as usize).clamp(MIN_READS, self.limit);
+        self.sample = None;
+        self.sampled_at = now;
+    }
+}
+
+/// The first window, and the smallest.
+const MIN_READS: usize = 16;
+
+/// The size that the replies in flight should not exceed.
+const MAX_BYTES: usize = 8 * 1024 * 1024;
+
+/// A few small nodes, such as the upper levels of a tree, say little about the nodes that follow.
+const MAX_GROWTH: f64 = 8.0;
+
+/// How long a sample counts for a holder.
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fills the window for each round, and returns how many reads fitted. A round has the pause
+    /// before it in milliseconds, the size of each reply, and the microseconds that each takes.
+    fn windows<const N: usize>(is_holder: bool, rounds: [(u64, usize, u64); N]) -> [usize; N] {
+        let mut now = Instant::now();
+        let mut window = ReadWindow::new(now);
+        window.set_times(Duration::from_secs(10), Duration::ZERO);
+        rounds.map(|(pause, len, micros)| {
+            now += Duration::from_millis(pause);
+            let sent = now;
+            while !window.is_full(is_holder, true) {
+                window.on_read_sent(sent);
+            }
+            let reads = window.in_flight;
+            for _ in 0..reads {
+                now += Duration::from_micros(micros);
+                window.on_read_reply(len, sent, now);
+            }
+            reads
+        })
+    }
+
+    #[test]
+    fn window_follows_the_size_of_the_replies() {
+        assert_eq!(windows(false, [(1_000, 1_024, 1); 3]), [16, 8_192, 8_192]);
+        assert_eq!(windows(false, [(0, 1_000_000, 1); 3]), [16; 3]);
+    }
+
+    #[test]
+    fn window_of_a_holder_follows_the_bandwidth_and_starts_anew_after_a_pause() {
+        assert_eq!(windows(true, [(0, 20_000, 10_000); 3]), [16, 62, 62]);
+        let fast = (0, 100, 0);
+        assert_eq!(windows(true, [fast, fast, fast, (101, 100, 0)]), [16, 128, 1_024, 16]);
+    }
+}
