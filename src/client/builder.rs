@@ -195,8 +195,9 @@ impl ClientBuilder {
     ///
     /// If the servers receive nothing from the client for this long, they expire its session, which
     /// deletes its ephemeral nodes and releases its locks. The client gives up on a silent server
-    /// after two thirds of the timeout. The server limits the timeout to between 2 and 20 of its
-    /// ticks; [`Client::session_timeout`] returns the result.
+    /// after two thirds of the timeout, or [sooner](crate::guide::sessions#choosing-the-timeout)
+    /// if that can save a guard. The server limits the timeout to between 2 and 20 of its ticks;
+    /// [`Client::session_timeout`] returns the result.
     #[doc(alias("sessionTimeoutMs", "timeout"))]
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
         self.session_timeout = timeout;
@@ -314,7 +315,10 @@ impl ClientBuilder {
     /// reads as fit into 31 MiB at that size: 31 by default, and 3 with a limit of 10 MiB. It has
     /// at most 7 unless replies have been small in the last 10 ms. In the worst case a server needs
     /// about 60 MB more than for single reads while it builds a reply. If several reads in flight
-    /// name the same node, the server holds about 32 MiB of extra copies in total.
+    /// name the same node, the server holds about 32 MiB of extra copies in total. These
+    /// figures are for each client: a server shares the replies to single reads among its clients,
+    /// but no merged reply. So a client that merges also limits its
+    /// [reads in flight](crate::guide::performance#reads-in-flight).
     ///
     /// **A larger result can exceed these figures.** No server limits a list of children, and the
     /// servers may accept larger nodes than `max_request` says. A `max_request` of `i32::MAX` or
