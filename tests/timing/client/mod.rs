@@ -1,6 +1,7 @@
 //! The time limits of the client, on the embedded server.
 
 mod calls;
+mod failover;
 mod lost_answers;
 mod reconnects;
 mod silence;
