@@ -3,6 +3,7 @@
 
 mod caches;
 mod client;
+mod failover;
 mod load;
 mod locks;
 mod members;
@@ -11,5 +12,6 @@ mod queues;
 use zookeeper_sim::Scenario;
 
 pub fn all() -> Vec<Scenario<'static>> {
-    [locks::ALL, members::ALL, queues::ALL, caches::ALL, client::ALL, load::ALL].concat()
+    [locks::ALL, members::ALL, queues::ALL, caches::ALL, client::ALL, load::ALL, failover::ALL]
+        .concat()
 }
