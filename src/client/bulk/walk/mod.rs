@@ -8,8 +8,10 @@ mod queue;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 
-use self::queue::{WalkQueue, WalkReply, WalkedNode};
+use self::queue::{PrunePredicate, WalkQueue, WalkReply, WalkedNode};
 use crate::client::bulk::batch::PendingAll;
 use crate::client::call::{Call, CallProgress};
 use crate::client::{Client, op};
@@ -66,7 +68,7 @@ impl Client {
     /// Each step waits up to the call timeout. Most steps return at once.
     #[doc(alias("scan", "traverse", "export", "dump", "listSubTreeBFS", "recursive"))]
     pub fn walk(&self, root: impl Into<String>) -> Walk {
-        Walk { client: self.clone(), root: root.into(), max_depth: usize::MAX }
+        Walk { client: self.clone(), root: root.into(), max_depth: usize::MAX, prune: None }
     }
 
     /// Returns the name, the data and the [`Stat`] of each child of a node, sorted by name.
@@ -112,6 +114,7 @@ pub struct Walk {
     client: Client,
     root: String,
     max_depth: usize,
+    prune: Option<PrunePredicate>,
 }
 
 impl Walk {
@@ -122,10 +125,23 @@ impl Walk {
         self
     }
 
+    /// Reads nothing below the nodes for whose paths `is_pruned` returns true. These nodes
+    /// themselves are returned, as with `find -prune`.
+    ///
+    /// The iterating thread calls `is_pruned` before each child is read. If the answer for a path
+    /// turns true during the walk, the nodes that were read ahead are still returned.
+    pub fn prune(
+        mut self,
+        is_pruned: impl Fn(&str) -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        self.prune = Some(PrunePredicate(Arc::new(is_pruned)));
+        self
+    }
+
     /// Returns only the paths. This is faster if the nodes have much data, because the data is not
     /// read.
     pub fn paths(self) -> WalkPaths {
-        let queue = WalkQueue::new(self.root, self.max_depth, false);
+        let queue = WalkQueue::new(self.root, self.max_depth, false).pruned(self.prune);
         WalkPaths(Walker::new(&self.client, queue))
     }
 }
@@ -135,7 +151,7 @@ impl IntoIterator for Walk {
     type IntoIter = WalkNodes;
 
     fn into_iter(self) -> WalkNodes {
-        let queue = WalkQueue::new(self.root, self.max_depth, true);
+        let queue = WalkQueue::new(self.root, self.max_depth, true).pruned(self.prune);
         WalkNodes(Walker::new(&self.client, queue))
     }
 }

@@ -1,6 +1,9 @@
 //! The nodes that a walk has found and not returned yet.
 
 use std::collections::VecDeque;
+use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 
 use crate::error::{Error, Result};
 use crate::path;
@@ -14,6 +17,18 @@ pub(super) struct WalkedNode {
     pub(super) path: String,
     pub(super) data: Vec<u8>,
     pub(super) stat: Stat,
+}
+
+/// Returns true for the path of a node whose children are left out.
+#[derive(Clone)]
+pub(super) struct PrunePredicate(
+    pub(super) Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSafe>,
+);
+
+impl fmt::Debug for PrunePredicate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PrunePredicate").finish_non_exhaustive()
+    }
 }
 
 /// The nodes that a walk has not returned yet, in the order in which it returns them.
@@ -32,6 +47,7 @@ pub(super) struct WalkedNode {
 pub(super) struct WalkQueue {
     entries: VecDeque<WalkEntry>,
     max_depth: usize,
+    prune: Option<PrunePredicate>,
     with_data: bool,
     /// The number of the last round of reads.
     last_round: u64,
@@ -100,6 +116,7 @@ impl WalkQueue {
         Self {
             entries: VecDeque::from([first]),
             max_depth,
+            prune: None,
             with_data,
             last_round: 0,
             scanned_count: 0,
@@ -112,6 +129,10 @@ impl WalkQueue {
     /// children anyway, so the rounds may be large.
     pub(super) fn children_of(path: String) -> Self {
         Self { with_data: true, ..Self::new(path, 1, false) }
+    }
+
+    pub(super) fn pruned(self, prune: Option<PrunePredicate>) -> Self {
+        Self { prune, ..self }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -146,6 +167,9 @@ impl WalkQueue {
         let mut bytes = 0;
         while planned < max_reads && nodes < READ_AHEAD_NODES && bytes < READ_AHEAD_BYTES {
             let Some(mut entry) = self.entries.pop_front() else { break };
+            if self.is_pruned(&entry) {
+                continue;
+            }
             match &mut entry {
                 WalkEntry::Ready(found) => {
                     nodes += 1;
@@ -177,6 +201,16 @@ impl WalkQueue {
         self.scanned_count = scanned.len();
         self.push_all_front(scanned);
         if planned > 0 { Some(self.last_round) } else { None }
+    }
+
+    /// Whether the entry stands only for unwanted children, and has no read in flight.
+    fn is_pruned(&self, entry: &WalkEntry) -> bool {
+        let Some(PrunePredicate(is_pruned)) = &self.prune else { return false };
+        match entry {
+            WalkEntry::UnlistedChildren { path, returns_node: false, round: None, .. }
+            | WalkEntry::ListedChildren { parent: path, .. } => is_pruned(path),
+            _ => false,
+        }
     }
 
     /// Returns the entry for a child whose name was just listed.
@@ -447,6 +481,24 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn pruned_node_is_returned_without_its_subtree(
+            nodes in prop::collection::vec((0_u8..20, 0_u16..9), 0..100),
+            with_data: bool,
+            again in 2_usize..50,
+            max_reads in 1_usize..50,
+        ) {
+            let mut tree = tree(&nodes);
+            let mut expected = Vec::new();
+            in_order(&tree, "/", usize::MAX, &mut expected);
+            expected.retain(|path| !path.contains("3/"));
+            // A read of one of these nodes would panic.
+            tree.retain(|path, _| !path.contains("3/"));
+            let prune = PrunePredicate(Arc::new(|path| path.ends_with('3')));
+            let queue = WalkQueue::new("/".to_owned(), usize::MAX, with_data).pruned(Some(prune));
+            prop_assert_eq!(walk(&tree, queue, again, max_reads).0, expected);
+        }
+
         #[test]
         fn order_does_not_depend_on_what_is_read_when(
             nodes in prop::collection::vec((0_u8..20, 0_u16..9), 0..300),
