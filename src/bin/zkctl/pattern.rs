@@ -198,6 +198,12 @@ impl Patterns {
         is_excluded
     }
 
+    /// Returns all meanings of the patterns, which match what [`excludes`](Self::excludes) does.
+    pub(crate) fn meanings(&self) -> Vec<Pattern> {
+        let whole_paths = self.0.iter().flat_map(|argument| &argument.whole_paths);
+        self.iter().chain(whole_paths).cloned().collect()
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Pattern> {
         self.0.iter().map(|argument| &argument.pattern)
     }

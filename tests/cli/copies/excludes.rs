@@ -1,5 +1,7 @@
 //! What the patterns of `--exclude` mean, on the command line and where a copy has stored them.
 
+use super::proxy_for;
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 fn terminal_with_secrets() -> Terminal {
@@ -119,4 +121,21 @@ fn file_that_a_stored_pattern_keeps_outdated_is_named() {
         1
         "#,
     );
+}
+
+#[test]
+fn excluded_subtree_is_not_read_whole() {
+    let terminal = Terminal::new();
+    terminal.shows(
+        r#"$ (echo '{"path":"/t"}'; seq -f '{"path":"/t/big/%g"}' 6000; echo '{"path":"/t/z"}') | zkctl import - 2>/dev/null"#,
+    );
+    // The second run has only the stored pattern, which takes effect after the read-ahead.
+    for (options, max_reads) in [("--exclude big", 3), ("", 5000)] {
+        let (proxy, connect) = proxy_for(&terminal);
+        terminal.shows(&format!(
+            "$ zkctl -z {connect} cp -r /t @$TMP/out/ {options} 2>/dev/null && rm $TMP/out/z"
+        ));
+        let reads = proxy.counts().to_server.ops[&op::GET_ACL];
+        assert!((3..=max_reads).contains(&reads), "{options}: {reads}");
+    }
 }

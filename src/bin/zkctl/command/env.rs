@@ -123,7 +123,11 @@ impl Env {
         let root = context.path(&self.path);
         let patterns = Patterns::new(self.exclude.clone(), &[&root]);
         let mut variables = Vec::new();
-        for node in context.client()?.walk(&root) {
+        let excluded = patterns.meanings();
+        let top = root.clone();
+        let is_excluded =
+            move |path: &str| excluded.iter().any(|it| it.matches(relative_path(&top, path)));
+        for node in context.client()?.walk(&root).prune(is_excluded) {
             let (path, data, _) = match node {
                 Ok(node) => node,
                 Err(error) => match unreadable_path(&error).filter(|path| *path != root) {

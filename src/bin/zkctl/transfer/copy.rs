@@ -166,7 +166,13 @@ impl CopyJob<'_> {
     /// Counts the steps, and reports nothing: the pass that follows does.
     fn count(&self) -> Result<Summary, Failure> {
         let mut summary = Summary::default();
-        if self.target.side().read(self.context, self.selection.scope)?.next().is_none() {
+        if self
+            .target
+            .side()
+            .read(self.context, self.selection.scope, &self.selection.pruning())?
+            .next()
+            .is_none()
+        {
             return Ok(summary);
         }
         let progress = Progress::new(self.context, format!("comparing {}", self.root));

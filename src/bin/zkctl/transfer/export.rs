@@ -2,6 +2,7 @@
 
 use super::export_file::{Line, MAX_DATA};
 use super::plan::Plan;
+use super::pruning::Pruning;
 use super::record::{Record, place};
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
@@ -69,8 +70,13 @@ impl Side for NewExport<'_> {
         self.root
     }
 
-    fn read<'a>(&self, context: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure> {
-        EmptySide.read(context, scope)
+    fn read<'a>(
+        &self,
+        context: &'a Context,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<Entries<'a>, Failure> {
+        EmptySide.read(context, scope, pruning)
     }
 
     fn check_create(&self, new: &Record) -> Result<(), Failure> {

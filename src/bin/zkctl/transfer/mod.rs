@@ -14,7 +14,7 @@
 //! |---|---|
 //! | What is a node, on any side? | [`record`] |
 //! | What must a kind of location provide? | [`side`]; implemented in [`ensemble`], [`export_file`] and [`directory`] |
-//! | Which nodes take part? | [`selection`], [`exclude`] |
+//! | Which nodes take part? | [`selection`], [`exclude`], [`pruning`] |
 //! | What differs, and what is to be done? | [`plan`], [`step`] |
 //! | What is refused, and what is asked? | [`copy`], [`moves`] |
 //! | What does the user see? | [`listing`], [`report`], [`summary`] |
@@ -31,6 +31,7 @@ mod listing;
 mod location;
 mod moves;
 mod plan;
+mod pruning;
 mod record;
 mod report;
 mod selection;

@@ -7,6 +7,7 @@ use std::iter::Peekable;
 
 use zookeeper_blocking::Acl;
 
+use super::pruning::Pruning;
 use super::record::{Entry, Origin, Record, is_below, order, same_entries};
 use super::selection::{Filter, Presence, Selection};
 use super::side::{Entries, Scope, Side};
@@ -18,6 +19,7 @@ pub(super) struct Plan<'a> {
     source: Cursor<'a>,
     target: Cursor<'a>,
     filter: Filter<'a>,
+    pruning: Pruning,
     scope: Scope,
     goal: Goal,
     /// The surplus nodes above the current path, the innermost last.
@@ -46,10 +48,12 @@ impl<'a> Plan<'a> {
         selection: &'a Selection,
         goal: Goal,
     ) -> Result<Self, Failure> {
+        let pruning = selection.pruning();
         Ok(Self {
-            target: Cursor::new(context, target, selection.scope)?,
-            source: Cursor::new(context, source, selection.scope)?,
+            target: Cursor::new(context, target, selection.scope, &pruning)?,
+            source: Cursor::new(context, source, selection.scope, &pruning)?,
             filter: selection.filter(),
+            pruning,
             scope: selection.scope,
             goal,
             surplus: Vec::new(),
@@ -237,6 +241,7 @@ impl<'a> Plan<'a> {
 
     /// Leaves both sides as they are at this path and below it.
     fn skip(&mut self, path: String, reason: SkipReason, is_in_source: bool) {
+        self.pruning.skip(&path);
         self.target.skip_below(&path);
         self.source.skip_below(&path);
         self.spare_parent();
@@ -260,8 +265,13 @@ impl Iterator for Plan<'_> {
 }
 
 impl<'a> Cursor<'a> {
-    fn new(context: &'a Context, side: &'a dyn Side, scope: Scope) -> Result<Self, Failure> {
-        let mut entries = side.read(context, scope)?;
+    fn new(
+        context: &'a Context,
+        side: &'a dyn Side,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<Self, Failure> {
+        let mut entries = side.read(context, scope, pruning)?;
         if !scope.recursive {
             entries = Box::new(entries.take(1));
         }

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use clap::Args;
 
 use super::exclude::{Exclude, Reach};
+use super::pruning::Pruning;
 use super::record::{is_below, place};
 use super::side::{OuterExcludes, Scope, Side};
 use super::step::{Role, SkipReason};
@@ -96,6 +97,10 @@ impl Selection {
             context.note(format_args!("--exclude '{text}' matches no node"))?;
         }
         Ok(())
+    }
+
+    pub(super) fn pruning(&self) -> Pruning {
+        Pruning::new(self.arguments.meanings())
     }
 
     pub(super) fn filter(&self) -> Filter<'_> {

@@ -3,6 +3,7 @@
 use zookeeper_blocking::Acl;
 
 use super::exclude::Exclude;
+use super::pruning::Pruning;
 use super::record::{Entry, Record};
 use super::step::{Goal, Step, Update};
 use super::summary::Summary;
@@ -72,7 +73,12 @@ pub(crate) trait Side {
 
     /// Returns the entries, from the start each time. Nodes that a writer creates meanwhile must
     /// not appear. A missing root is an error, except in a target.
-    fn read<'a>(&self, context: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure>;
+    fn read<'a>(
+        &self,
+        context: &'a Context,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<Entries<'a>, Failure>;
 
     /// Without ACLs on one side, none are read on the other.
     fn has_acls(&self) -> bool {
@@ -126,7 +132,7 @@ impl Side for EmptySide {
         ""
     }
 
-    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+    fn read<'a>(&self, _: &'a Context, _: Scope, _: &Pruning) -> Result<Entries<'a>, Failure> {
         Ok(Box::new(std::iter::empty()))
     }
 }

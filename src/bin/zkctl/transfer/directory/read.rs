@@ -12,6 +12,7 @@ use super::layout::{COUNTER, DATA, Directory, GIT, NODE_FILES};
 use super::layout::{at, content_lines, invalid, list, node_file, node_name};
 use crate::failure::Failure;
 use crate::text_file;
+use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, Origin, Record};
 use crate::transfer::side::{Entries, Purpose};
 
@@ -19,12 +20,13 @@ use crate::transfer::side::{Entries, Purpose};
 pub(super) fn entries(
     directory: &Directory,
     purpose: Purpose,
+    pruning: Pruning,
     max_data: usize,
 ) -> Result<Entries<'static>, Failure> {
     let root = &directory.path;
     let real_root = root.canonicalize().map_err(at(root))?;
     let above = Level { acls: DirectoryAcls::above(directory, purpose)?, children: Vec::new() };
-    let mut walk = DirectoryWalk { real_root, purpose, max_data, levels: vec![above] };
+    let mut walk = DirectoryWalk { real_root, purpose, pruning, max_data, levels: vec![above] };
     let first = walk.directory(root, String::new())?;
     Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(Ok)))
 }
@@ -32,6 +34,7 @@ pub(super) fn entries(
 struct DirectoryWalk {
     real_root: PathBuf,
     purpose: Purpose,
+    pruning: Pruning,
     max_data: usize,
     /// The directories that the walk is in.
     levels: Vec<Level>,
@@ -94,6 +97,10 @@ impl DirectoryWalk {
         real.is_file() && !below.iter().any(|name| name.eq_ignore_ascii_case(GIT))
     }
 
+    fn is_pruned(&self, child: &str) -> bool {
+        child.rsplit_once('/').is_some_and(|(parent, _)| self.pruning.contains(parent))
+    }
+
     fn inherited_acl(&self, path: &str) -> Option<Vec<Acl>> {
         self.levels.last()?.acls.of_child(path::name(path)).map(<[Acl]>::to_vec)
     }
@@ -117,8 +124,8 @@ impl Iterator for DirectoryWalk {
     fn next(&mut self) -> Option<Entry> {
         let (path, file) = loop {
             match self.levels.last_mut()?.children.pop() {
-                Some(child) => break child,
-                None => self.levels.pop(),
+                Some(child) if !self.is_pruned(&child.0) => break child,
+                _ => self.levels.pop(),
             };
         };
         if path.ends_with(NO_NODE) {

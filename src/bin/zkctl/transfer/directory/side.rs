@@ -10,6 +10,7 @@ use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
+use crate::transfer::pruning::Pruning;
 use crate::transfer::record::Record;
 use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
 use crate::transfer::side::{Side, Target, WriteOptions, Writer};
@@ -31,7 +32,12 @@ impl Side for DirectorySide {
         &self.directory.name
     }
 
-    fn read<'a>(&self, context: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+    fn read<'a>(
+        &self,
+        context: &'a Context,
+        _: Scope,
+        pruning: &Pruning,
+    ) -> Result<Entries<'a>, Failure> {
         let root = &self.directory.path;
         if self.purpose == Purpose::Target {
             let is_missing = !root.try_exists().map_err(at(root))?;
@@ -40,7 +46,7 @@ impl Side for DirectorySide {
                 return Ok(Box::new(std::iter::empty()));
             }
         }
-        read::entries(&self.directory, self.purpose, max_data(context))
+        read::entries(&self.directory, self.purpose, pruning.clone(), max_data(context))
     }
 
     fn omits_open_acls(&self) -> bool {

@@ -9,6 +9,7 @@ use super::counters;
 use super::servers::Ensemble;
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
+use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, NodeKind, Origin, Record, is_below};
 use crate::transfer::side::{Entries, Purpose, Scope};
 use crate::walk::refused_path;
@@ -19,16 +20,20 @@ pub(super) fn entries<'a>(
     ensemble: &Ensemble,
     root: &str,
     scope: Scope,
+    pruning: Pruning,
     purpose: Purpose,
 ) -> Entries<'a> {
     let client = &ensemble.client;
     let levels = if scope.recursive { usize::MAX } else { 0 };
+    let root_len = root.trim_end_matches('/').len();
+    let is_pruned =
+        move |path: &str| path.get(root_len..).is_some_and(|below| pruning.contains(below));
     Box::new(TreeReader {
         client: client.clone(),
         acls: if scope.acl { Some(AclReader::new(context, ensemble.clone())) } else { None },
         root: root.to_owned(),
         may_be_missing: purpose == Purpose::Target,
-        nodes: client.walk(root).max_depth(levels).into_iter(),
+        nodes: client.walk(root).max_depth(levels).prune(is_pruned).into_iter(),
         in_flight: VecDeque::new(),
         ready: VecDeque::new(),
         gone: None,

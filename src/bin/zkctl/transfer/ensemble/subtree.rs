@@ -10,6 +10,7 @@ use crate::connect_string::split_servers;
 use crate::connection::max_buffer::DEFAULT_SIZE;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Record, place, same_entries};
 use crate::transfer::side::{Entries, Purpose, Scope, Side, Target, WriteOptions, Writer};
 use crate::transfer::step::Update;
@@ -58,8 +59,13 @@ impl Side for Subtree {
         &self.root
     }
 
-    fn read<'a>(&self, context: &'a Context, scope: Scope) -> Result<Entries<'a>, Failure> {
-        Ok(read::entries(context, &self.ensemble, &self.root, scope, self.purpose))
+    fn read<'a>(
+        &self,
+        context: &'a Context,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<Entries<'a>, Failure> {
+        Ok(read::entries(context, &self.ensemble, &self.root, scope, pruning.clone(), self.purpose))
     }
 
     fn expands_acl(&self, written: &[Acl], stored: &[Acl]) -> Result<bool, Failure> {

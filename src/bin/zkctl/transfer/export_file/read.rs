@@ -7,6 +7,7 @@ use super::check::{FileFacts, NodeLine, check, parse};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file::{Lines, expand};
+use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, Origin, Record, is_below, order};
 use crate::transfer::side::{Completeness, Entries, Purpose, Scope, Side};
 use crate::transfer::spool::Spool;
@@ -106,7 +107,7 @@ impl Side for ExportFile {
         }
     }
 
-    fn read<'a>(&self, _: &'a Context, _: Scope) -> Result<Entries<'a>, Failure> {
+    fn read<'a>(&self, _: &'a Context, _: Scope, _: &Pruning) -> Result<Entries<'a>, Failure> {
         let mut walk = FileWalk {
             lines: self.lines()?.peekable(),
             name: self.name.clone(),

@@ -1,0 +1,32 @@
+//! Tells the sides of a plan below which nodes they need not read.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::record::is_below;
+use crate::pattern::Pattern;
+
+/// Shared by a plan and its readers. It only saves work: the plan drops what was read anyway.
+#[derive(Clone, Default)]
+pub(crate) struct Pruning {
+    /// The patterns of the command line, which a reader can apply ahead of the plan.
+    patterns: Arc<[Pattern]>,
+    /// The path that the plan has skipped last, for any reason.
+    skipped: Arc<Mutex<Option<String>>>,
+}
+
+impl Pruning {
+    pub(super) fn new(patterns: Vec<Pattern>) -> Self {
+        Self { patterns: patterns.into(), skipped: Arc::default() }
+    }
+
+    pub(super) fn skip(&self, path: &str) {
+        *self.skipped.lock().unwrap_or_else(PoisonError::into_inner) = Some(path.to_owned());
+    }
+
+    /// Whether no children are needed of the node at this path below the root.
+    pub(super) fn contains(&self, path: &str) -> bool {
+        let skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
+        skipped.as_ref().is_some_and(|skipped| path == skipped || is_below(path, skipped))
+            || self.patterns.iter().any(|pattern| pattern.matches(path))
+    }
+}
