@@ -62,7 +62,7 @@ fn copy_waits_for_another_copy_to_the_same_files() {
 fn copy_does_not_wait_for_the_flock_that_runs_it() {
     Terminal::new().shows(
         r#"
-        $ cd $TMP; zkctl set -c /a/x 1; mkdir out; flock . flock out zkctl mirror /a @out
+        $ cd $TMP; zkctl set -c /a/x 1; mkdir out; exec 9<.; flock 9; flock -o out zkctl mirror /a @out
         zkctl: out: 2 created, 0 changed, 0 deleted
         "#,
     );

@@ -37,7 +37,7 @@ impl DirectoryLock {
             };
             // Any other error means that the file system has no locks.
             let is_busy = || flock(&directory, operation) == Err(Errno::WOULDBLOCK);
-            if is_busy() && !is_inherited(&directory) {
+            if is_busy() && !is_inherited(&directory) && !is_held_by_ancestor(&directory) {
                 wait(path, deadline, is_busy)?;
             }
             _directories.push(directory);
@@ -66,6 +66,23 @@ fn is_inherited(directory: &File) -> bool {
     let descriptors = fs::read_dir("/dev/fd").into_iter().flatten().flatten();
     let files = descriptors.filter_map(|descriptor| fs::metadata(descriptor.path()).ok());
     files.filter(|file| file.dev() == own.dev() && file.ino() == own.ino()).count() > 1
+}
+
+/// Whether Linux lists a process above zkctl as the holder. `sudo` and `flock -o` pass on no
+/// descriptor.
+fn is_held_by_ancestor(directory: &File) -> bool {
+    let Ok(own) = directory.metadata() else { return false };
+    let parent = |pid: &String| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        Some(status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().to_owned())
+    };
+    let ancestors: Vec<String> = std::iter::successors(parent(&"self".into()), parent).collect();
+    let inode = format!(":{}", own.ino());
+    fs::read_to_string("/proc/locks").unwrap_or_default().lines().any(|line| {
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [_, "FLOCK", _, _, pid, file, ..] = fields.as_slice() else { return false };
+        *pid != "0" && ancestors.iter().any(|ancestor| ancestor == pid) && file.ends_with(&inode)
+    })
 }
 
 const MAX_WAIT: Duration = Duration::from_secs(600);
