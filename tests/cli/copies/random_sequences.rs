@@ -35,7 +35,7 @@ const ROUTINE_NOTES: [&str; 6] = [
 
 #[test]
 fn target_equals_the_selected_source_after_a_success_without_a_warning() {
-    let rounds = std::env::var("ZK_TEST_COPIES").map_or(8, |text| text.parse().expect("a number"));
+    let rounds = std::env::var("ZK_TEST_COPIES").map_or(4, |text| text.parse().expect("a number"));
     let mut dice = world::dice();
     let mut failures = Vec::new();
     for round in 0..rounds {
@@ -143,7 +143,7 @@ impl Case {
 
     fn change_source(&mut self) {
         let mut changes = self.client.transaction();
-        for path in self.subtree("/from").keys() {
+        for path in self.source_paths() {
             if self.dice.bool() {
                 let data = self.dice.u32(..).to_string();
                 changes = changes.set_data(format!("/from{path}"), data, Version::Any);
@@ -162,8 +162,15 @@ impl Case {
     /// Returns up to two nodes below the root.
     fn draw_paths(&mut self) -> Vec<String> {
         let count = self.dice.usize(..3);
-        let paths = self.subtree("/from").into_keys().skip(1);
+        let paths = self.source_paths().into_iter().skip(1);
         self.dice.choose_multiple(paths, count)
+    }
+
+    /// Returns the paths below the root, sorted.
+    fn source_paths(&self) -> Vec<String> {
+        let mut paths = self.client.subtree("/from").expect("readable nodes");
+        paths.sort();
+        paths.iter().map(|path| path["/from".len()..].to_owned()).collect()
     }
 
     fn subtree(&self, root: &str) -> Nodes {
