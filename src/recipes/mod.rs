@@ -38,8 +38,8 @@
 //!   server can be reached.
 //! * A call that waits for **other clients** has three forms: `acquire` waits up to the client's
 //!   call timeout (30 s by default), `acquire_timeout` up to the given time, and `try_acquire` not
-//!   at all. (The `try_` calls of queues and values wait briefly for
-//!   [turns](self#races-and-turns).) `Duration::MAX` waits for ever. (`Duration::ZERO` always
+//!   at all. (A `try_` call may still have to [race](self#races-and-turns) for what is
+//!   there.) `Duration::MAX` waits for ever. (`Duration::ZERO` always
 //!   fails, so use the `try_` form instead.) If the time runs out while a write is in flight, the
 //!   call waits up to a second longer for the reply. A call that waits only for a server has one
 //!   form, which waits up to the client's [call timeout](crate::Client::with_timeout).
@@ -94,27 +94,16 @@
 //!
 //! # Races and turns
 //!
-//! Locks serve their callers first come, first served. Other callers race: the consumers of a queue
-//! for its first item, and the producers of a bounded queue and the writers of a value for the next
-//! write. A near client usually wins such a race against a far client.
+//! Locks serve their callers in turn. Consumers, bounded producers and the writers of a value race,
+//! and the nearest client usually wins. A call that has lost for 4 s sets the node's ACL to what it
+//! is, which only raises the ACL version. Busy rivals see that and pause for up to 1 s, at most a
+//! quarter of their time, and the oldest calls go on first. A pause serves about one call per two
+//! round trips, so the default timeout suffices for about 12 calls at once that are 150 ms away.
 //!
-//! A call that loses a race has a *conflict*. After six conflicts and at least one second, it asks
-//! for a turn: it adds an ephemeral child to a *line*. A handle reads the line in every 16th call
-//! and after two conflicts, and lets the calls in the line go first.
-//!
-//! * The line is the node `<node>__takers__` for consumers, and `<node>__writers__` for producers
-//!   and writers. `<node>` is the value's node or the parent of the items. Listings, caches and
-//!   exports of its parent show the line while it exists.
-//! * The last call that leaves the line deletes it. If that call's process dies, the next handle
-//!   that reads the line deletes it.
-//! * A call that may not create the line keeps racing.
-//! * Kazoo, Curator, releases before 0.1.3 and handles that make only a few calls do not wait for a
-//!   turn.
-//! * If the process with the turn is paused or dead, it delays each other handle once, by 2 s.
-//! * A `try_` call waits at most 0.5 s for the line, and then races. If several threads of one
-//!   handle wait like that, one of them races, and the others return nothing.
-//! * `try_take`, `try_get`, `try_put` and their `_many` forms ask for a turn after six conflicts,
-//!   and return nothing after 14.
+//! A call that loses until its deadline fails with `TimedOut`, also `try_take`, `try_get` and
+//! `try_put`. It gets no help without the ADMIN permission on the node (for `get`: the holds'
+//! parent), or as a consumer of a bounded [`Queue`]. Kazoo, Curator, releases before 0.1.4, and
+//! handles that are new or were idle for 2 s do not pause.
 //!
 //! # What all recipes promise
 //!
@@ -179,8 +168,6 @@
 //!
 //! * A waiting recipe reads its nodes again every 20 s, because servers do not report every change.
 //! * A recipe that finds no node confirms that with a `sync`, which takes one more round trip.
-//! * A handle of a queue or a value [reads the line](self#races-and-turns) in every 16th call,
-//!   which takes one more round trip.
 //!
 //! [The guide](crate::guide::performance#many-sessions) has the load of 100 and of 1,000 sessions.
 //!

@@ -227,7 +227,7 @@ impl Client {
     /// server allows no `sync`, so the result may be stale there.
     ///
     /// From its second conflict on, it backs off for less than 1 s. It is not fair: a far client
-    /// may always lose to a near client. [`AtomicValue`](crate::recipes::AtomicValue) takes turns.
+    /// may always lose to a near client. [`AtomicValue`](crate::recipes::AtomicValue) helps it.
     ///
     /// Only the version is compared. If another client deletes the node in the meantime, and
     /// creates it again, the new node may have the same version. Then its data is overwritten.

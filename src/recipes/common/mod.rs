@@ -11,7 +11,7 @@
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
 //! | [`renewal`] | replacing a node whose sequence numbers are used up |
-//! | [`turns`] | a turn for a caller that keeps losing a race |
+//! | [`race`] | help for a call that keeps losing a race |
 //! | [`worker`] | a background thread that belongs to a handle |
 //! | [`waitable`] | a value that threads share, and whose changes they can wait for |
 //! | [`clock`], [`json`] | the time of day; the JSON of Kazoo's and Curator's records |
@@ -38,9 +38,9 @@ pub(crate) mod json;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
 pub(crate) mod protected_node;
+pub(crate) mod race;
 pub(crate) mod renewal;
 pub(crate) mod stop;
 pub(crate) mod target;
-pub(crate) mod turns;
 pub(crate) mod waitable;
 pub(crate) mod worker;

@@ -18,11 +18,9 @@ pub(crate) struct NodeCopy {
 
 impl NodeCopy {
     /// Builds the copy from the replies to `getData` and `getACL`. Returns `None` if the ACL is
-    /// incomplete. Without the permission ADMIN, the server replaces each password hash with `x`,
-    /// and a copy of such an ACL would lock everybody out.
+    /// incomplete.
     pub(crate) fn new(path: String, (data, stat): (Vec<u8>, Stat), acl: Vec<Acl>) -> Option<Self> {
-        let is_hidden = |entry: &Acl| entry.scheme == "digest" && entry.id.ends_with(":x");
-        if acl.iter().any(is_hidden) {
+        if !is_whole_acl(&acl) {
             return None;
         }
         Some(Self { path, data, version: stat.version, acl })
@@ -42,4 +40,10 @@ impl NodeCopy {
             all.op(op::Create::new(path).data(data).acl(acl))
         })
     }
+}
+
+/// Whether an ACL that was read can be written back. Without the permission ADMIN, the server
+/// replaces each password hash with `x`, and a copy of such an ACL would lock everybody out.
+pub(crate) fn is_whole_acl(acl: &[Acl]) -> bool {
+    !acl.iter().any(|entry| entry.scheme == "digest" && entry.id.ends_with(":x"))
 }

@@ -31,9 +31,8 @@ use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::kind::QueueEntry;
 use crate::recipes::queue::name_cache::ListingId;
-use crate::recipes::queue::reader::{AfterConflict, QueueReader};
-use crate::recipes::queue::search::SearchOutcome;
 use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
+use crate::recipes::queue::taker::{AfterConflict, Taker};
 
 /// Acquires holds for one call, in one session.
 pub(super) struct HoldAcquirer<'a> {
@@ -116,23 +115,14 @@ enum BatchEnd {
 impl HoldAcquirer<'_> {
     /// Holds up to `max` of the first free items. Returns no items if none is ready. Stops at an
     /// item that cannot be read, and then fails unless it holds an earlier item.
-    pub(super) fn acquire(
-        &self,
-        reader: &mut QueueReader<'_>,
-        max: usize,
-    ) -> Result<Vec<HeldItem>> {
+    pub(super) fn acquire(&self, taker: &mut Taker<'_>, max: usize) -> Result<Vec<HeldItem>> {
         let max = max.min(MAX_BATCH_LEN);
         let mut held = Vec::new();
-        reader.cache.contention.begin_call();
         while held.len() < max {
             let wanted = MAX_PENDING_HOLDS.min(max - held.len());
-            let batch = match reader.read_ready(wanted) {
-                Ok(SearchOutcome::Found(batch)) => batch,
-                Ok(SearchOutcome::Empty) => break,
-                Ok(SearchOutcome::NeedsListing) => {
-                    reader.list()?;
-                    continue;
-                }
+            let batch = match taker.read_ready(wanted) {
+                Ok(Some(batch)) => batch,
+                Ok(None) => break,
                 // Other consumers keep the call from getting more items.
                 Err(Error::Recipe { why: RecipeError::TimedOut { .. }, .. })
                     if !held.is_empty() =>
@@ -143,7 +133,7 @@ impl HoldAcquirer<'_> {
             };
             let is_last_batch = batch.nodes.len() < wanted;
             let held_before = held.len();
-            let end = self.hold_batch(batch, wanted, &mut held, reader)?;
+            let end = self.hold_batch(batch, wanted, &mut held, taker)?;
             // A call that has some items continues only while it gets more.
             let may_get_more =
                 end == BatchEnd::Continue && !is_last_batch && held.len() > held_before;
@@ -161,16 +151,19 @@ impl HoldAcquirer<'_> {
         batch: ItemBatch,
         wanted: usize,
         held: &mut Vec<HeldItem>,
-        reader: &mut QueueReader<'_>,
+        taker: &mut Taker<'_>,
     ) -> Result<BatchEnd> {
         let mut nodes = batch.nodes.into_iter();
         loop {
-            let tried =
-                if wanted == 1 { reader.cache.contention.items_per_attempt() } else { wanted };
+            let tried = if wanted == 1 {
+                taker.reader.cache.contention.items_per_attempt()
+            } else {
+                wanted
+            };
             let mut free_items = Vec::new();
             let mut end = BatchEnd::Continue;
             for node in nodes.by_ref().take(tried) {
-                match self.unpack(node, reader.cache.listing_id()) {
+                match self.unpack(node, taker.reader.cache.listing_id()) {
                     Ok(item) => free_items.extend(item),
                     Err(error) if free_items.is_empty() && held.is_empty() => return Err(error),
                     Err(_) => {
@@ -185,23 +178,23 @@ impl HoldAcquirer<'_> {
 
             let started = Instant::now();
             let attempt = if free_items.len() > wanted {
-                self.hold_first(free_items, &batch.directory_check, reader)?
+                self.hold_first(free_items, &batch.directory_check, taker)?
             } else {
                 let held = self.hold_all(free_items, &batch.directory_check)?;
                 Attempt { held, has_left_items: false }
             };
-            reader.cache.contention.note_attempt(started.elapsed());
+            taker.reader.cache.contention.note_attempt(started.elapsed());
             // A hold may have been lost during the wait for the reply.
             for item in attempt.held.into_iter().filter(HeldItem::is_held) {
-                reader.cache.held_names.insert(item.entry.name.clone());
-                reader.cache.contention.note_success();
+                taker.reader.cache.held_names.insert(item.entry.name.clone());
+                taker.reader.cache.contention.note_success();
                 held.push(item);
             }
             if !held.is_empty() || attempt.has_left_items {
                 return Ok(end);
             }
             self.call.check()?;
-            let next = reader.note_conflict(started.elapsed())?;
+            let next = taker.note_conflict(started.elapsed())?;
             if next == AfterConflict::ReadAgain || end == BatchEnd::Blocked || nodes.len() < wanted
             {
                 return Ok(end);
@@ -231,7 +224,7 @@ impl HoldAcquirer<'_> {
         &self,
         free_items: Vec<FreeItem>,
         directory_check: &Transaction<'static>,
-        reader: &mut QueueReader<'_>,
+        taker: &mut Taker<'_>,
     ) -> Result<Attempt> {
         let extra_tries = free_items.len().saturating_sub(1);
         let mut token = ClaimToken::submit(self.holds, self.session, self.call)?;
@@ -245,14 +238,14 @@ impl HoldAcquirer<'_> {
             match self.wait_for_hold(pending, guards)? {
                 HoldOutcome::Held(item) => held = Some(*item),
                 HoldOutcome::Undecided(item) if is_first => passed_over = Some(*item),
-                HoldOutcome::Taken if is_first => reader.cache.contention.note_overtaken(),
+                HoldOutcome::Taken if is_first => taker.reader.cache.contention.note_overtaken(),
                 HoldOutcome::Undecided(_) | HoldOutcome::Taken => {}
             }
         }
         if held.is_some() {
             token.note_used();
         } else {
-            reader.cache.contention.note_failed_tries(extra_tries);
+            taker.reader.cache.contention.note_failed_tries(extra_tries);
         }
         let Some(first) = passed_over else {
             return Ok(Attempt { has_left_items: held.is_some(), held: Vec::from_iter(held) });

@@ -29,6 +29,8 @@ use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
 use crate::recipes::queue::dispatch::{Dispatcher, Fetcher, Work};
 use crate::recipes::queue::failed_items::{FailedItems, ItemFailure, ItemKey};
 use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
+use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::taker::SkipPolicy;
 
 pub(super) type HandlerFn<I> =
     Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;
@@ -172,6 +174,26 @@ impl<I> ConsumerThread<'_, I> {
                 client.label(),
                 "the error callback of the consumer of {path} panicked"
             );
+        }
+    }
+}
+
+impl SkipPolicy for Mutex<FailedItems> {
+    fn plan(&self, free: &mut dyn Iterator<Item = &QueueEntry>, _: usize) -> Option<Instant> {
+        let mut failed = self.lock();
+        failed.begin_search(Instant::now());
+        free.map_while(|entry| failed.skipped_until(&entry.name)).min()
+    }
+
+    fn skips(&self, entry: &QueueEntry) -> bool {
+        self.lock().skipped_until(&entry.name).is_some()
+    }
+
+    fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize) {
+        let mut failed = self.lock();
+        failed.forget_old(queue_len, Instant::now());
+        if !failed.is_empty() {
+            failed.note_name(&entry.name, ItemKey::of_content(payload, entry.id()), Instant::now());
         }
     }
 }

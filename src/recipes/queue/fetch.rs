@@ -113,7 +113,8 @@ impl QueueReader<'_> {
                 None => None,
             };
             let item_paths = window.iter().map(|entry| store.target.below(&entry.name));
-            let paths = item_paths.chain([store.target.path.to_string()]);
+            let parents = holds.into_iter().chain([&store.target]);
+            let paths = item_paths.chain(parents.map(|it| it.path.to_string()));
             let reads = call.submit_all(&session, paths.map(op::GetData::new))?;
             let held = match pending_held {
                 Some(pending) => none_if_missing(call.wait(pending))?,
@@ -123,6 +124,9 @@ impl QueueReader<'_> {
         })?;
         check_replies(&replies)?;
         let queue_node = replies.pop();
+        if holds.is_some() {
+            self.holds_stat = replies.pop().and_then(Result::ok).map(|(_, stat)| stat);
+        }
         let nodes = self.keep_existing(window, replies);
         if self.cache_state == CacheState::Unverified {
             self.replace_held(held)?;

@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::client::call::Call;
 use crate::error::Result;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer_error::ErrorMode;
-use crate::recipes::queue::failed_items::{FailedItems, ItemKey};
+use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::store::ItemStore;
 use crate::recipes::queue::take::WhenEmpty;
+use crate::recipes::queue::taker::SkipPolicy;
 
 /// The queue from which a consumer gets its items.
 pub(crate) trait ItemSource<I>: Send + Sync {
@@ -26,7 +25,7 @@ pub(crate) trait ItemSource<I>: Send + Sync {
         &self,
         max: usize,
         stop: &Arc<StopRequest>,
-        failed_items: &Mutex<FailedItems>,
+        policy: &dyn SkipPolicy,
         call: &Call<'_>,
     ) -> Result<Vec<I>>;
 
@@ -36,8 +35,7 @@ pub(crate) trait ItemSource<I>: Send + Sync {
     /// Whether the items stay in the queue while this consumer has them.
     fn holds_items(&self) -> bool;
 
-    /// Returns the key by which the item is recognised if it comes again. Returns `None` if the
-    /// item has already left the queue.
+    /// Returns the key by which the item is recognised if it comes again.
     fn key_of(&self, item: &I) -> Option<ItemKey>;
 
     /// Returns the path of the items' parent.
@@ -92,10 +90,10 @@ impl<I: FromItem> ItemSource<I> for ItemStore {
         &self,
         max: usize,
         _: &Arc<StopRequest>,
-        failed_items: &Mutex<FailedItems>,
+        policy: &dyn SkipPolicy,
         call: &Call<'_>,
     ) -> Result<Vec<I>> {
-        let items = self.take_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;
+        let items = self.take_in_call(max, WhenEmpty::Wait, Some(policy), call)?;
         Ok(items.into_iter().map(I::from_item).collect())
     }
 

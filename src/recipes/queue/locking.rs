@@ -154,8 +154,7 @@ impl LockingQueue {
         self.store.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
-    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
-    /// other producers [keep winning](crate::recipes#races-and-turns).
+    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -177,7 +176,7 @@ impl LockingQueue {
     }
 
     /// Like [`put_many`](Self::put_many), but returns `None` if a bounded queue has no room for all
-    /// of them now, or if other producers [keep winning](crate::recipes#races-and-turns).
+    /// of them now.
     ///
     /// # Errors
     /// See [`put_many`](Self::put_many).
@@ -194,7 +193,7 @@ impl LockingQueue {
     ///
     /// # Errors
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if there was no item by the
-    ///   deadline.
+    ///   deadline, or if other consumers [won every race](crate::recipes#races-and-turns).
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`RecipeError::Unreadable`](crate::RecipeError::Unreadable) and
     ///   [`Code::NoAuth`](crate::Code::NoAuth), see [`Queue::take`](super::Queue::take).
@@ -211,10 +210,9 @@ impl LockingQueue {
         self.store.get_one(Deadline::after(timeout))
     }
 
-    /// Like [`get`](Self::get), but returns `None` if every item is held, if there is none, or if
-    /// other consumers [keep winning](crate::recipes#races-and-turns). Just after a
-    /// [`HeldItem`] was dropped, its item still counts as held; [`release`](HeldItem::release)
-    /// waits until it does not.
+    /// Like [`get`](Self::get), but returns `None` if every item is held, or if there is none. Just
+    /// after a [`HeldItem`] was dropped, its item still counts as held;
+    /// [`release`](HeldItem::release) waits until it does not.
     ///
     /// # Errors
     /// See [`get`](Self::get).
@@ -231,8 +229,7 @@ impl LockingQueue {
         self.store.get_until("get_many", max, self.store.target.deadline())
     }
 
-    /// Like [`get_many`](Self::get_many), but does not wait: returns no items if there are none, or
-    /// if other consumers [keep winning](crate::recipes#races-and-turns).
+    /// Like [`get_many`](Self::get_many), but does not wait: returns no items if there are none.
     ///
     /// # Errors
     /// See [`get`](Self::get).

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -12,13 +10,13 @@ use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::acquire::HoldAcquirer;
 use crate::recipes::queue::consumer_error::ErrorMode;
-use crate::recipes::queue::failed_items::{FailedItems, ItemKey};
+use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::kind::QueueKind;
-use crate::recipes::queue::reader::QueueReader;
 use crate::recipes::queue::store::ItemStore;
 use crate::recipes::queue::take::WhenEmpty;
+use crate::recipes::queue::taker::{SkipPolicy, Taker};
 
 /// Where the items and the holds of a locking queue are stored.
 #[derive(Clone, Debug)]
@@ -79,14 +77,14 @@ impl LockingStore {
     /// Holds up to `max` items that are free now.
     pub(crate) fn try_get(&self, op: &'static str, max: usize) -> Result<Vec<HeldItem>> {
         let get = |call: &Call<'_>| self.get_in_call(max, WhenEmpty::Return, None, call);
-        Ok(self.target.try_run((op, "an item"), get)?.unwrap_or_default())
+        self.target.run(self.target.deadline(), (op, "an item"), get)
     }
 
     fn get_in_call(
         &self,
         max: usize,
         when_empty: WhenEmpty,
-        failed_items: Option<&Mutex<FailedItems>>,
+        policy: Option<&dyn SkipPolicy>,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
         if max == 0 {
@@ -95,15 +93,14 @@ impl LockingStore {
         let Self { target, items, holds } = self;
         call.in_a_session(&target.client, |session| {
             let acquirer = HoldAcquirer { target, items, holds, session, call };
-            let mut reader =
-                QueueReader::for_consumer(items, Some(holds), session, call).skipping(failed_items);
+            let mut taker = Taker::new(items, Some(holds), policy, session, call);
             loop {
-                let held = acquirer.acquire(&mut reader, max)?;
+                let held = acquirer.acquire(&mut taker, max)?;
                 if !held.is_empty() || when_empty == WhenEmpty::Return {
-                    reader.finish();
+                    taker.reader.finish();
                     return Ok(held);
                 }
-                reader.watch_or_wait()?;
+                taker.wait_for_item()?;
             }
         })
     }
@@ -124,10 +121,10 @@ impl ItemSource<HeldItem> for LockingStore {
         &self,
         max: usize,
         stop: &Arc<StopRequest>,
-        failed_items: &Mutex<FailedItems>,
+        policy: &dyn SkipPolicy,
         call: &Call<'_>,
     ) -> Result<Vec<HeldItem>> {
-        let mut held = self.get_in_call(max, WhenEmpty::Wait, Some(failed_items), call)?;
+        let mut held = self.get_in_call(max, WhenEmpty::Wait, Some(policy), call)?;
         for item in &mut held {
             item.stop_at(stop);
         }

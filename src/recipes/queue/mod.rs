@@ -76,7 +76,7 @@
 //!   `maxItems` relies on a list that may be out of date. But a put with a limit counts all items,
 //!   including other programs' items.
 //! * First come, first served. Each item that is taken wakes all producers that wait for room, and
-//!   the fastest producer wins. A producer that keeps losing [gets a turn](super#races-and-turns).
+//!   the fastest producer wins. A producer that keeps losing [gets help](super#races-and-turns).
 //!   A batch gets none while smaller puts take the room that it waits for.
 //!
 //! # What they promise
@@ -130,14 +130,14 @@
 //!
 //! A put costs one round trip. A put with a limit costs two, and one more each time another put was
 //! faster, or the put has waited for room. Taking an item costs three round trips, or two in a long
-//! queue.
+//! queue. After a conflict, the threads of one handle put one after the other.
 //!
 //! All consumers compete for the first item. So a [`Queue`] serves less than one `take` per round
 //! trip, whereas a [`LockingQueue`] can [serve several items](LockingQueue#cost). For
 //! more throughput, take items in batches, or use a [pool](Queue::consumer_pool). A consumer that
 //! loses twice in a row backs off: at first for a few round trips, later for up to 1 s, but never
-//! longer than the other consumers need for the remaining items. If it keeps losing, it [gets a
-//! turn](super#races-and-turns).
+//! longer than the other consumers need for the remaining items. If it keeps losing, it [makes
+//! them pause](super#races-and-turns).
 //!
 //! # Long queues
 //!
@@ -215,6 +215,7 @@ mod renewal;
 mod search;
 mod store;
 mod take;
+mod taker;
 mod wait;
 
 pub use consumer::{Consumer, ConsumerBuilder};

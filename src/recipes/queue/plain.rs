@@ -46,7 +46,8 @@ use crate::recipes::queue::store::ItemStore;
 ///   until they have been processed.
 /// * Equal shares for the consumers. While the queue is empty, each put wakes all waiting
 ///   consumers, and the nearest consumer may get every item. While items wait, a consumer that
-///   keeps losing the race for the first item [gets a turn](crate::recipes#races-and-turns).
+///   keeps losing the race for the first item
+///   [makes the others pause](crate::recipes#races-and-turns).
 /// * To notice in every case that the queue's node is deleted and created again during a call; see
 ///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
 /// * Unlimited length: the list of the items must fit into one reply. With millions of
@@ -106,7 +107,8 @@ impl Queue {
     /// * If [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), the
     ///   item was put once or not at all.
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if a bounded queue still had no
-    ///   room at the deadline.
+    ///   room at the deadline, or if other producers
+    ///   [won every race](crate::recipes#races-and-turns).
     /// * [`RecipeError::SequenceExhausted`](crate::RecipeError::SequenceExhausted) if the queue has
     ///   [used all of its 2^31 sequence numbers](super#when-the-numbers-run-out).
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
@@ -124,8 +126,7 @@ impl Queue {
         self.items.put_one(item.into_item(), Deadline::after(timeout))
     }
 
-    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now, or if
-    /// other producers [keep winning](crate::recipes#races-and-turns).
+    /// Like [`put`](Self::put), but returns `None` if a bounded queue has no room now.
     ///
     /// # Errors
     /// See [`put`](Self::put).
@@ -147,7 +148,7 @@ impl Queue {
     }
 
     /// Like [`put_many`](Self::put_many), but returns `None` if a bounded queue has no room for all
-    /// of them now, or if other producers [keep winning](crate::recipes#races-and-turns).
+    /// of them now.
     ///
     /// # Errors
     /// See [`put_many`](Self::put_many).
@@ -162,7 +163,8 @@ impl Queue {
     /// call timeout, 30 s by default.
     ///
     /// # Errors
-    /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if no item came.
+    /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if no item came, or if other
+    ///   consumers [won every race](crate::recipes#races-and-turns).
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * If [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), an
     ///   item may have been removed, and is lost.
@@ -186,8 +188,7 @@ impl Queue {
         self.items.take_one(Deadline::after(timeout))
     }
 
-    /// Removes the first item from the queue and returns it, or returns `None` if there is none. It
-    /// also returns `None` if other consumers [keep winning](crate::recipes#races-and-turns).
+    /// Removes the first item from the queue and returns it, or returns `None` if there is none.
     ///
     /// # Errors
     /// See [`take`](Self::take).
@@ -205,8 +206,7 @@ impl Queue {
         self.items.take("take_many", max, self.items.target.deadline())
     }
 
-    /// Like [`take_many`](Self::take_many), but does not wait: returns no items if there are none,
-    /// or if other consumers [keep winning](crate::recipes#races-and-turns).
+    /// Like [`take_many`](Self::take_many), but does not wait: returns no items if there are none.
     ///
     /// # Errors
     /// See [`take`](Self::take).

@@ -23,7 +23,7 @@ use crate::error::{Error, RecipeError, Result};
 use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
-use crate::recipes::common::turns::Yielded;
+use crate::recipes::common::race::{NO_OTHER_WRITERS, Waited};
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::reader::{Consistency, QueueReader};
 use crate::recipes::queue::store::ItemStore;
@@ -87,16 +87,10 @@ impl ItemStore {
             let Some(max_items) = self.max_items else {
                 return self.put_unchecked(&creates, call).map(Some);
             };
-            let put = |call: &Call<'_>| {
-                let mut reader = QueueReader::for_query(self, Consistency::MayLag, call);
-                let names = self.put_bounded(max_items, &creates, when_no_room, &mut reader)?;
-                reader.finish();
-                Ok(names)
-            };
-            match when_no_room {
-                WhenNoRoom::Return => Ok(call.try_to(put)?.flatten()),
-                WhenNoRoom::WaitUntil(_) => put(call),
-            }
+            let mut reader = QueueReader::for_query(self, Consistency::MayLag, call);
+            let names = self.put_bounded(max_items, &creates, when_no_room, &mut reader)?;
+            reader.finish();
+            Ok(names)
         })
     }
 
@@ -146,7 +140,7 @@ impl ItemStore {
         // Unchecked puts do not change the version. So without a `sync`, a server that lags could
         // show room in a queue that was full before this call.
         let mut consistency = Consistency::Synced;
-        let mut competitor = self.producer_turns.competitor(&self.target);
+        let mut competitor = self.producers.enter(&self.target, NO_OTHER_WRITERS, call);
         // The node's version when the call last found the queue full.
         let mut version_when_full = None;
         loop {
@@ -155,16 +149,18 @@ impl ItemStore {
             consistency = Consistency::MayLag;
             let mut count = usize::try_from(stat.num_children).unwrap_or(0);
             if count > max_count {
+                // Smaller puts and `try_` calls must not wait for this call's room.
+                competitor.leave_local_queue();
                 // A new version shows that there was room for one item, and that another producer
                 // has got it.
                 let old_version = version_when_full.replace(stat.version);
                 if creates.len() == 1 && old_version.is_some_and(|it| it != stat.version) {
-                    competitor.note_conflict(call)?;
-                    version_when_full = None;
-                    continue;
+                    competitor.note_conflict()?;
+                    if competitor.note_read(&stat)? == Waited::Yes {
+                        continue;
+                    }
                 }
                 call.set_awaited(None);
-                competitor.expect_rivals();
                 // Some of the children may not be items.
                 count = match when_no_room {
                     WhenNoRoom::Return => reader.count_at(&stat)?,
@@ -176,11 +172,17 @@ impl ItemStore {
             }
             let Some(spare_room) = max_count.checked_sub(count) else { return Ok(None) };
             if spare_room >= MIN_UNCHECKED_ROOM {
+                competitor.leave_local_queue();
                 return self.put_unchecked(creates, call).map(Some);
             }
 
-            // The caller with the turn needs room too, so nobody waits for it while there is none.
-            if competitor.yield_to_line(call)? == Yielded::Yes {
+            // Children that are no items can make each read look full, and then the call would never
+            // get to the front of the local queue.
+            let may_queue = usize::try_from(stat.num_children).is_ok_and(|all| all <= max_count);
+            if may_queue && competitor.join_local_queue()? == Waited::Yes {
+                continue;
+            }
+            if competitor.before_write(&stat)? == Waited::Yes {
                 continue;
             }
             let rewrite =
@@ -191,7 +193,7 @@ impl ItemStore {
                 // Another bounded put was faster, or somebody has deleted the queue.
                 Err(Error::Transaction {
                     index: 0, code: Code::BadVersion | Code::NoNode, ..
-                }) => competitor.back_off(started.elapsed(), call)?,
+                }) => competitor.back_off(started.elapsed())?,
                 Err(error) => return Err(explain_exhaustion(error, call).with_at(call.at())),
             }
         }

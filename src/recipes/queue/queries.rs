@@ -6,8 +6,8 @@ use crate::client::call::Call;
 use crate::client::op::{self, Version};
 use crate::error::{Error, Result};
 use crate::recipes::common::clock;
+use crate::recipes::common::race::NO_OTHER_CONSUMERS;
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::Race;
 use crate::recipes::queue::directory::directory_write_if_exhausted;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::reader::{Consistency, ItemFilter, QueueReader};
@@ -77,7 +77,7 @@ impl ItemStore {
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
                 RemovalOutcome::Removed => break,
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
-                    call.set_awaited(Some(Race::Take.awaited()));
+                    call.set_awaited(Some(NO_OTHER_CONSUMERS));
                     removals.remove(index);
                 }
                 RemovalOutcome::NotApplied => {}

@@ -10,19 +10,14 @@
 //! | how does a call wait for an item, or for room? | [`wait`](super::wait) |
 
 use std::mem;
-use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
-use crate::backoff::jittered;
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::watch::Watch;
 use crate::error::Result;
+use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::Competitor;
-use crate::recipes::queue::failed_items::FailedItems;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::name_cache::NameCache;
 use crate::recipes::queue::store::ItemStore;
@@ -42,9 +37,10 @@ pub(crate) struct QueueReader<'a> {
     /// A one-shot watch on the children of `holds`.
     pub(super) holds_watch: Option<Watch>,
     pub(super) consistency: Consistency,
-    pub(super) competitor: Competitor<'a>,
-    /// The items that the call skips for now. Only a [`Consumer`](super::Consumer) skips items.
-    pub(super) failed_items: Option<&'a Mutex<FailedItems>>,
+    /// The stat of `holds` at its last listing.
+    pub(super) holds_stat: Option<Stat>,
+    /// Whether the call leaves this item in the queue.
+    pub(super) skips: Box<dyn Fn(&QueueEntry) -> bool + 'a>,
     /// The number of the connection on which this call's `sync` has succeeded.
     synced_connection: Option<u64>,
     has_succeeded: bool,
@@ -88,15 +84,6 @@ pub(super) enum ItemFilter<'a> {
     Id(&'a str),
 }
 
-/// What a consumer does after another consumer has taken its item.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AfterConflict {
-    /// Try the next item that was already read.
-    TryNextItem,
-    /// Read the queue again, because the consumer has backed off, or has waited for its turn.
-    ReadAgain,
-}
-
 impl<'a> QueueReader<'a> {
     /// Creates a reader for a call that takes or holds items.
     pub(super) fn for_consumer(
@@ -118,30 +105,11 @@ impl<'a> QueueReader<'a> {
             items_watch: None,
             holds_watch: None,
             consistency: if needs_sync { Consistency::Synced } else { Consistency::MayLag },
-            competitor: store.consumer_turns.competitor(&store.target),
-            failed_items: None,
+            holds_stat: None,
+            skips: Box::new(|_| false),
             synced_connection: None,
             has_succeeded: false,
         }
-    }
-
-    /// Makes the reader skip the `failed_items` whose backoff has not ended.
-    pub(super) fn skipping(mut self, failed_items: Option<&'a Mutex<FailedItems>>) -> Self {
-        self.failed_items = failed_items;
-        self.update_skipped();
-        self
-    }
-
-    /// Stops skipping the failed items whose backoff has ended by now.
-    pub(super) fn update_skipped(&self) {
-        if let Some(failed_items) = self.failed_items {
-            failed_items.lock().begin_search(Instant::now());
-        }
-    }
-
-    /// Returns the time until which the call skips this item, if it does.
-    pub(super) fn skipped_until(&self, entry: &QueueEntry) -> Option<Instant> {
-        self.failed_items?.lock().skipped_until(&entry.name)
     }
 
     /// Creates a reader that sees all items, including held items.
@@ -187,37 +155,23 @@ impl<'a> QueueReader<'a> {
         &'f self,
         filter: ItemFilter<'f>,
     ) -> impl Iterator<Item = &'f QueueEntry> {
+        self.matching_or_skipped(filter).filter(|entry| !(self.skips)(entry))
+    }
+
+    /// Like [`matching`](Self::matching), and includes the entries that the call skips.
+    pub(super) fn matching_or_skipped<'f>(
+        &'f self,
+        filter: ItemFilter<'f>,
+    ) -> impl Iterator<Item = &'f QueueEntry> {
         let must_be_due = filter == ItemFilter::Ready && self.store.kind == QueueKind::Delay;
         let max_rank = if must_be_due { clock::now_ms() } else { i64::MAX };
         let entries = self.cache.entries.iter().take_while(move |entry| entry.rank <= max_rank);
         entries.filter(move |entry| match filter {
             ItemFilter::Id(id) => entry.id() == id,
             ItemFilter::Ready | ItemFilter::Any => {
-                let is_held = self.holds.is_some() && self.cache.held_names.contains(&entry.name);
-                !is_held && self.skipped_until(entry).is_none()
+                self.holds.is_none() || !self.cache.held_names.contains(&entry.name)
             }
         })
-    }
-
-    /// Records that another consumer was faster, and backs off if that has happened twice in a row.
-    /// `attempt_time` is the duration of the failed attempt.
-    pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Result<AfterConflict> {
-        let backoff = self.cache.contention.note_conflict(attempt_time);
-        self.competitor.note_conflict(self.call)?;
-        if self.competitor.has_turn() {
-            return Ok(AfterConflict::ReadAgain);
-        }
-        let Some(mut backoff) = backoff else { return Ok(AfterConflict::TryNextItem) };
-        if self.call.is_try_only() {
-            backoff = backoff.min(attempt_time.saturating_mul(2));
-        }
-        // The backoff ends when the other consumers have probably taken the remaining items. The
-        // count stops at the number of items that they can take during the full backoff.
-        let max_count = backoff.div_duration_f64(attempt_time).ceil() as usize;
-        let remaining = self.matching(ItemFilter::Ready).skip(1).take(max_count).count();
-        let drain_time = attempt_time.saturating_mul(u32::try_from(remaining).unwrap_or(u32::MAX));
-        self.call.back_off(jittered(backoff.min(drain_time), fastrand::f64()))?;
-        Ok(AfterConflict::ReadAgain)
     }
 
     /// Whether the cached names can replace a listing.

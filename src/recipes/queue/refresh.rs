@@ -31,13 +31,15 @@ impl QueueReader<'_> {
             Some(holds) => call.repeat(client, Repeat::Read, |client| {
                 // The holds come first, so that an item that is consumed in between does not look
                 // free.
-                let held = call.submit(client, op::GetChildren::new(&*holds.path))?;
+                let held = call.submit(client, op::GetChildrenWithStat::new(&*holds.path))?;
                 let items = call.submit(client, list_items())?;
                 Ok((none_if_missing(call.wait(held))?, none_if_missing(call.wait(items))?))
             }),
         })?;
         let (names, stat) = items.unwrap_or_default();
         self.fill_cache(&names, stat, connection);
+        let (held, holds_stat) = held.unzip();
+        self.holds_stat = holds_stat;
         self.replace_held(held)
     }
 

@@ -10,17 +10,13 @@
 //! holds.
 
 use std::mem;
-use std::time::Instant;
-
-use parking_lot::Mutex;
+use std::time::{Duration, Instant};
 
 use crate::error::Result;
 use crate::proto::stat::Stat;
-use crate::recipes::common::turns::Yielded;
-use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
 use crate::recipes::queue::kind::QueueEntry;
-use crate::recipes::queue::reader::{AfterConflict, CacheState, ItemFilter, QueueReader};
+use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
 use crate::recipes::queue::store::MAX_BATCH_LEN;
 
 /// The outcome of a search for the first items.
@@ -28,6 +24,8 @@ pub(super) enum SearchOutcome {
     /// The first matching items, without gaps. The batch has at least one node, and may have more
     /// nodes than the caller has asked for.
     Found(ItemBatch),
+    /// Other consumers have taken all ready items that a read of this duration has asked for.
+    Contended { read_time: Duration },
     /// No item matches.
     Empty,
     /// The cached names cannot answer. The caller must [list](QueueReader::list) the queue.
@@ -47,46 +45,7 @@ enum RoundOutcome {
 
 impl QueueReader<'_> {
     /// Reads the first `max` items that are ready, for a consumer that then tries to take them.
-    pub(super) fn read_ready(&mut self, max: usize) -> Result<SearchOutcome> {
-        loop {
-            self.competitor.yield_to_line(self.call)?;
-            let found = self.find_ready(max)?;
-            if matches!(found, SearchOutcome::NeedsListing) {
-                return Ok(found);
-            }
-            if let Some(failed_items) = self.failed_items {
-                failed_items.lock().forget_old(self.cache.entries.len(), Instant::now());
-            }
-            let SearchOutcome::Found(mut batch) = found else { return Ok(found) };
-            self.remove_skipped(&mut batch);
-            if !batch.nodes.is_empty() {
-                return Ok(SearchOutcome::Found(batch));
-            }
-            // Many items may have the same content, so a backoff may end during this loop.
-            self.update_skipped();
-        }
-    }
-
-    /// Removes the failed items from `batch` that the call must skip. Another consumer has requeued
-    /// these items, so only their content shows which items they are.
-    fn remove_skipped(&self, batch: &mut ItemBatch) {
-        let Some(mut failed_items) = self.failed_items.map(Mutex::lock).filter(|it| !it.is_empty())
-        else {
-            return;
-        };
-        let kind = self.store.kind;
-        let now = Instant::now();
-        batch.nodes.retain(|node| {
-            let payloads = node.content.as_ref().ok().and_then(|(data, _)| kind.unpack(data));
-            let Some(payload) = payloads.as_ref().and_then(|all| all.first()) else { return true };
-            let key = ItemKey::of_content(payload, node.entry.id());
-            failed_items.note_name(&node.entry.name, key, now);
-            failed_items.skipped_until(&node.entry.name).is_none()
-        });
-    }
-
-    /// Reads the first `max` items that are ready, as far as their names show.
-    fn find_ready(&mut self, max: usize) -> Result<SearchOutcome> {
+    pub(super) fn find_ready(&mut self, max: usize) -> Result<SearchOutcome> {
         if self.cache_state != CacheState::JustListed {
             return self.search(ItemFilter::Ready, max);
         }
@@ -102,7 +61,7 @@ impl QueueReader<'_> {
             if !batch.nodes.is_empty() {
                 return Ok(SearchOutcome::Found(batch));
             }
-            self.note_conflict(started.elapsed())?;
+            return Ok(SearchOutcome::Contended { read_time: started.elapsed() });
         }
         self.search(ItemFilter::Ready, max)
     }
@@ -114,7 +73,7 @@ impl QueueReader<'_> {
                 Ok(batch.nodes.into_iter().next().map(|node| node.entry))
             }
             SearchOutcome::Empty => Ok(None),
-            SearchOutcome::NeedsListing => {
+            SearchOutcome::NeedsListing | SearchOutcome::Contended { .. } => {
                 self.list()?;
                 Ok(self.matching(filter).next().cloned())
             }
@@ -130,7 +89,7 @@ impl QueueReader<'_> {
                     return Ok(batch.nodes.into_iter().map(|node| node.entry).collect());
                 }
                 SearchOutcome::Empty => return Ok(Vec::new()),
-                SearchOutcome::NeedsListing => {}
+                SearchOutcome::NeedsListing | SearchOutcome::Contended { .. } => {}
             }
         }
         self.list()?;
@@ -144,7 +103,6 @@ impl QueueReader<'_> {
         let mut stale_count =
             if self.cache_state == CacheState::Unverified { self.clear_old_holds() } else { 0 };
         let mut had_short_round = false;
-        let mut has_waited = false;
         loop {
             let started = Instant::now();
             let batch = match self.search_round(filter, max, stale_count)? {
@@ -173,12 +131,8 @@ impl QueueReader<'_> {
                 return Ok(SearchOutcome::NeedsListing);
             }
             // If one round cannot read all stale names, a short round is no sign of a conflict.
-            // Neither is the first round after a wait, which only shows how far the others have
-            // got.
-            if !mem::take(&mut has_waited) && is_contended && stale_count < MAX_BATCH_LEN {
-                let next = self.note_conflict(started.elapsed())?;
-                let yielded = self.competitor.yield_to_line(self.call)?;
-                has_waited = next == AfterConflict::ReadAgain || yielded == Yielded::Yes;
+            if is_contended && stale_count < MAX_BATCH_LEN {
+                return Ok(SearchOutcome::Contended { read_time: started.elapsed() });
             }
             stale_count = stale_count.min(MAX_BATCH_LEN);
             // The estimate may be too high, and then the next round would read large items in vain.

@@ -6,8 +6,8 @@ use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::CreateMode;
 use crate::error::Result;
+use crate::recipes::common::race::Race;
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::{Race, Turns};
 use crate::recipes::queue::directory::QueueDirectory;
 use crate::recipes::queue::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::name_cache::NameCachePool;
@@ -23,8 +23,8 @@ pub(crate) struct ItemStore {
     pub(crate) max_items: Option<usize>,
     pub(crate) directory: Arc<QueueDirectory>,
     pub(crate) caches: Arc<NameCachePool>,
-    pub(crate) consumer_turns: Arc<Turns>,
-    pub(crate) producer_turns: Arc<Turns>,
+    pub(crate) consumers: Arc<Race>,
+    pub(crate) producers: Arc<Race>,
 }
 
 impl ItemStore {
@@ -35,8 +35,8 @@ impl ItemStore {
             max_items: None,
             directory: Arc::default(),
             caches: Arc::default(),
-            consumer_turns: Arc::new(Turns::new(Race::Take)),
-            producer_turns: Arc::new(Turns::new(Race::Write)),
+            consumers: Arc::default(),
+            producers: Arc::default(),
         }
     }
 

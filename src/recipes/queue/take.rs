@@ -11,19 +11,16 @@
 
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
 use crate::recipes::queue::curator_format;
-use crate::recipes::queue::failed_items::FailedItems;
 use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::reader::{AfterConflict, Consistency, QueueReader};
+use crate::recipes::queue::reader::Consistency;
 use crate::recipes::queue::removal::{NodeRemoval, RemovalOutcome};
-use crate::recipes::queue::search::SearchOutcome;
 use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
+use crate::recipes::queue::taker::{AfterConflict, SkipPolicy, Taker};
 
 /// What a consumer does if no item is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +63,7 @@ impl ItemStore {
     /// Takes up to `max` items that are ready now.
     pub(crate) fn try_take(&self, op: &'static str, max: usize) -> Result<Vec<Item>> {
         let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Return, None, call);
-        Ok(self.target.try_run((op, "an item"), take)?.unwrap_or_default())
+        self.target.run(self.target.deadline(), (op, "an item"), take)
     }
 
     /// Takes up to `max` items, within a running call.
@@ -74,68 +71,61 @@ impl ItemStore {
         &self,
         max: usize,
         when_empty: WhenEmpty,
-        failed_items: Option<&Mutex<FailedItems>>,
+        policy: Option<&dyn SkipPolicy>,
         call: &Call<'_>,
     ) -> Result<Vec<Item>> {
         if max == 0 {
             return Ok(Vec::new());
         }
-        let mut reader =
-            QueueReader::for_consumer(self, None, &self.target.client, call).skipping(failed_items);
-        reader.cache.contention.begin_call();
+        let mut taker = Taker::new(self, None, policy, &self.target.client, call);
         let mut items = Vec::new();
         while items.is_empty() {
-            match reader.read_ready(max.min(MAX_BATCH_LEN))? {
-                SearchOutcome::Found(batch) => match self.take_batch(batch, max, &mut reader) {
+            match taker.read_ready(max.min(MAX_BATCH_LEN))? {
+                Some(batch) => match self.take_batch(batch, max, &mut taker) {
                     Ok(taken) => items = taken,
                     Err(error) if self.continues_in_next_session(&error) => continue,
                     Err(error) => return Err(error),
                 },
-                SearchOutcome::NeedsListing => reader.list()?,
-                SearchOutcome::Empty if when_empty == WhenEmpty::Wait => reader.watch_or_wait()?,
+                None if when_empty == WhenEmpty::Wait => taker.wait_for_item()?,
                 // A server that lags may not have the only item yet.
-                SearchOutcome::Empty if reader.consistency == Consistency::MayLag => {
-                    reader.require_sync();
+                None if taker.reader.consistency == Consistency::MayLag => {
+                    taker.reader.require_sync();
                 }
-                SearchOutcome::Empty => break,
+                None => break,
             }
         }
-        reader.finish();
+        taker.reader.finish();
         Ok(items)
     }
 
     /// Removes the first `max` items of `batch` from the queue. Returns no items if the caller has
     /// to read the queue again.
-    fn take_batch(
-        &self,
-        batch: ItemBatch,
-        max: usize,
-        reader: &mut QueueReader<'_>,
-    ) -> Result<Vec<Item>> {
+    fn take_batch(&self, batch: ItemBatch, max: usize, taker: &mut Taker<'_>) -> Result<Vec<Item>> {
         let ItemBatch { session, directory_check, mut nodes } = batch;
         nodes.truncate(self.max_batch_len(nodes.iter().map(|node| &node.entry), None));
         loop {
             let TakePlan { items, removals } = self.plan_take(&nodes, max)?;
             // Curator can put a node without any item. Deleting it is not the result of the call.
-            let call = if items.is_empty() { reader.call.auxiliary() } else { *reader.call };
+            let call =
+                if items.is_empty() { taker.reader.call.auxiliary() } else { *taker.reader.call };
             let started = Instant::now();
             let outcome =
                 self.remove_nodes(&removals, None, directory_check.clone(), &session, &call)?;
-            reader.cache.contention.note_attempt(started.elapsed());
+            taker.reader.cache.contention.note_attempt(started.elapsed());
             match outcome {
                 RemovalOutcome::Removed => {
                     for (node, removal) in nodes.iter().zip(&removals) {
                         if removal.remainder.is_none() {
-                            reader.cache.entries.remove(&node.entry);
+                            taker.reader.cache.entries.remove(&node.entry);
                         }
                     }
-                    reader.cache.contention.note_success();
+                    taker.reader.cache.contention.note_success();
                     return Ok(items);
                 }
                 RemovalOutcome::Missing { index } => {
                     let missing = nodes.remove(index);
-                    reader.cache.entries.remove(&missing.entry);
-                    let next = reader.note_conflict(started.elapsed())?;
+                    taker.reader.cache.entries.remove(&missing.entry);
+                    let next = taker.note_conflict(started.elapsed())?;
                     // If one of several nodes is missing, other nodes are probably missing too.
                     let may_miss_more = removals.len() > 1;
                     let has_too_few_nodes = nodes.len() < max;

@@ -26,21 +26,17 @@ pub(super) enum RoomCheck {
 
 impl QueueReader<'_> {
     /// Continues after a search has found no item. If the call has no watches yet, sets them.
-    /// Otherwise sleeps until a watch fires, an item is due, or a skipped item may be retried. In
-    /// both cases the caller must search again.
+    /// Otherwise sleeps until a watch fires, an item is due, or until `end`. In both cases the
+    /// caller must search again.
     ///
     /// The watches are set this late because removing an unused watch costs a request.
-    pub(super) fn watch_or_wait(&mut self) -> Result<()> {
-        self.cache.contention.reset_backoff();
-        self.competitor.reset();
-        self.call.set_awaited(None);
+    pub(super) fn watch_or_wait(&mut self, end: Deadline) -> Result<()> {
         if !self.has_watches() {
             return self.set_watches();
         }
         let first_due_ms = self.matching(ItemFilter::Any).next().map(|first| first.rank);
-        let first_retry = self.cache.entries.iter().filter_map(|it| self.skipped_until(it)).min();
-        self.sleep(first_due_ms, Deadline(first_retry))?;
-        self.update_skipped();
+        self.sleep(first_due_ms, end)?;
+        self.holds_stat = None;
         self.cache_state = CacheState::Unverified;
 
         // Chooses where the next search gets its names.

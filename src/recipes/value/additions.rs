@@ -24,7 +24,7 @@ use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, RecipeError, Result};
 use crate::proto::stat::Stat;
-use crate::recipes::common::turns::Race;
+use crate::recipes::common::race::{NO_OTHER_WRITERS, Waited};
 use crate::recipes::common::waitable::Waitable;
 use crate::recipes::value::atomic::{AtomicValue, CasOutcome, Change};
 use crate::session::state::SessionState;
@@ -197,15 +197,19 @@ impl Additions {
     /// Reads and writes the node until the writer's own addition is applied, or its function fails.
     fn write(&self, own: &Addition, value: &AtomicValue, call: &Call<'_>) -> Result<NextAction> {
         let mut guard = WriterGuard { queue: &self.queue, next: NextWriter::Oldest };
-        let mut competitor = value.competitor();
+        let mut competitor = value.competitor(call);
         let client = &value.target().client;
         if self.queue.lock().has_rivals(own) {
-            call.set_awaited(Some(Race::Write.awaited()));
+            call.set_awaited(Some(NO_OTHER_WRITERS));
         }
         loop {
-            competitor.yield_and_report(call, || self.queue.lock().count_conflict(own))?;
             let started = Instant::now();
             let (before, stat) = value.read(call)?;
+            let note_rivals = || self.queue.lock().note_rivals();
+            if competitor.before_write_with(&stat.unwrap_or_default(), note_rivals)? == Waited::Yes
+            {
+                continue;
+            }
             let Ok(after) = (own.add_to)(&before) else { return Ok(NextAction::AddAlone) };
 
             // A batched addition cannot be taken back, so the write must not wait once the batch is
@@ -230,7 +234,7 @@ impl Additions {
                     queue.put_back(batch);
                     queue.count_conflict(own);
                     drop(queue);
-                    competitor.back_off(started.elapsed(), call)?;
+                    competitor.back_off(started.elapsed())?;
                 }
                 Err(error) if error.applied() == Applied::Unknown => {
                     // `compare_and_set` has already tried to resolve the write, within the writer's
@@ -312,9 +316,17 @@ impl AdditionQueue {
         self.waiting.splice(..0, additions);
     }
 
+    /// Records that other processes delay every waiting addition.
+    fn note_rivals(&mut self) {
+        self.is_contended = true;
+        for addition in &self.waiting {
+            addition.has_met_rivals.store(true, Ordering::SeqCst);
+        }
+    }
+
     /// Counts a conflict for the writer's addition, and for every waiting addition.
     fn count_conflict(&mut self, writer: &Addition) {
-        self.is_contended = true;
+        self.note_rivals();
         writer.count_conflict();
         for addition in &self.waiting {
             addition.count_conflict();
@@ -393,7 +405,6 @@ impl Addition {
 
     fn count_conflict(&self) {
         self.conflict_count.fetch_add(1, Ordering::SeqCst);
-        self.has_met_rivals.store(true, Ordering::SeqCst);
     }
 }
 

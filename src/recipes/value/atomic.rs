@@ -20,14 +20,14 @@ use crate::client::op::{self, Version};
 use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
+use crate::io::registry::Registered;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::name_style::NameStyle;
+use crate::recipes::common::race::{Competitor, NO_OTHER_WRITERS, Race, Waited};
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::{Competitor, Race, Turns};
 use crate::recipes::lock::mutex::Lock;
-use crate::recipes::value::update_queue::UpdateQueue;
 use crate::recipes::watch::snapshot::is_same_data;
 
 /// Bytes that many processes update by compare-and-set. This is Curator's `DistributedAtomicValue`.
@@ -52,21 +52,21 @@ use crate::recipes::watch::snapshot::is_same_data;
 ///
 /// # What it does not promise
 /// * First come, first served: the first to write wins, and the others read again. An update that
-///   keeps losing [gets a turn](crate::recipes#races-and-turns).
+///   keeps losing [makes its rivals pause](crate::recipes#races-and-turns).
 /// * To notice that the node was deleted and created again: if its version happens to be the same,
 ///   the update succeeds.
 ///
 /// # Cost
 /// An update costs two round trips, and two more each time another process was faster. After its
 /// second conflict, an update backs off: at first for a few round trips, later for less than 1 s.
-/// Threads of one client that conflict write one after the other. If one write lasts 50 ms, the
-/// other threads stop waiting for it.
+/// Threads of one client that conflict write one after the other. If the function of one update
+/// runs for 50 ms, the other threads stop waiting for it.
 #[doc(alias("DistributedAtomicValue", "SharedValue"))]
 #[derive(Clone)]
 pub struct AtomicValue {
     target: Target,
     promotion: Option<Promotion>,
-    turns: Arc<Turns>,
+    race: Arc<Registered<Race>>,
 }
 
 /// The lock that an update acquires after `tries` conflicts.
@@ -114,7 +114,7 @@ impl AtomicValue {
     /// Creates a handle whose errors name `recipe`.
     pub(crate) fn for_recipe(client: &Client, recipe: &'static str, path: &str) -> Result<Self> {
         let target = Target::new(client, recipe, path)?;
-        Ok(Self { target, promotion: None, turns: Arc::new(Turns::new(Race::Write)) })
+        Ok(Self { race: target.shared_state(), target, promotion: None })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -190,7 +190,7 @@ impl AtomicValue {
     }
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
-    /// faster, or has [the turn](crate::recipes#races-and-turns).
+    /// faster.
     ///
     /// # Errors
     /// See [`update`](Self::update).
@@ -262,7 +262,7 @@ impl AtomicValue {
         deadline: Deadline,
         work: impl FnOnce(&Call<'_>) -> Result<T>,
     ) -> Result<T> {
-        self.target.run(deadline, (op, Race::Write.awaited()), work)
+        self.target.run(deadline, (op, NO_OTHER_WRITERS), work)
     }
 
     /// Repeats [`attempt`](Self::attempt) until it succeeds, within a running call.
@@ -271,23 +271,18 @@ impl AtomicValue {
         call: &Call<'_>,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Change<Vec<u8>>> {
-        let update_queue = self.target.shared_state::<UpdateQueue>();
         let mut conflicts = 0_u32;
-        let mut ticket = None;
         let mut lock_guard = None;
         let mut needs_sync = false;
-        let mut competitor = self.competitor();
+        let mut competitor = self.competitor(call);
         loop {
-            let must_queue = ticket.is_none() && !self.has_promotion();
-            if must_queue && (conflicts > 0 || !update_queue.is_empty()) {
-                call.set_awaited(Some(Race::Write.awaited()));
-                ticket = Some(update_queue.wait_for_turn(call));
-            }
-            if lock_guard.is_none() {
-                competitor.yield_to_line(call)?;
+            if !self.has_promotion() {
+                competitor.join_local_queue()?;
             }
             let started = Instant::now();
-            if let Some(change) = self.attempt(call, &mut needs_sync, &mut change)? {
+            if let Some(change) =
+                self.attempt(call, &mut competitor, &mut needs_sync, &mut change)?
+            {
                 return Ok(Change { lost: conflicts, ..change });
             }
             conflicts = conflicts.saturating_add(1);
@@ -297,7 +292,7 @@ impl AtomicValue {
                     // too.
                     lock_guard = Some(lock.clone().into_queue().acquire_in_call(call)?);
                 }
-                _ => competitor.back_off(started.elapsed(), call)?,
+                _ => competitor.back_off(started.elapsed())?,
             }
         }
     }
@@ -308,8 +303,8 @@ impl AtomicValue {
     }
 
     /// Enters the race for the next write.
-    pub(super) fn competitor(&self) -> Competitor<'_> {
-        self.turns.competitor(&self.target)
+    pub(super) fn competitor<'a>(&'a self, call: &'a Call<'a>) -> Competitor<'a> {
+        self.race.enter(&self.target, NO_OTHER_WRITERS, call)
     }
 
     pub(super) fn target(&self) -> &Target {
@@ -321,12 +316,9 @@ impl AtomicValue {
         op: &'static str,
         mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        let update = |call: &Call<'_>| {
-            let mut competitor = self.competitor();
-            competitor.yield_to_line(call)?;
-            self.attempt(call, &mut false, &mut change)
-        };
-        Ok(self.target.try_run(op, update)?.flatten())
+        self.target.run(self.target.deadline(), op, |call| {
+            self.attempt(call, &mut self.competitor(call), &mut false, &mut change)
+        })
     }
 
     /// Reads, changes and writes once. Returns `None` if the caller has to start over.
@@ -335,11 +327,17 @@ impl AtomicValue {
     fn attempt(
         &self,
         call: &Call<'_>,
+        competitor: &mut Competitor<'_>,
         needs_sync: &mut bool,
         change: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
-        let (before, stat) = if *needs_sync { self.read_synced(call)? } else { self.read(call)? };
-        let changed = change(&before);
+        let (before, stat) = loop {
+            let (data, stat) = if *needs_sync { self.read_synced(call)? } else { self.read(call)? };
+            if competitor.before_write(&stat.unwrap_or_default())? == Waited::No {
+                break (data, stat);
+            }
+        };
+        let changed = competitor.run_user_code(|| change(&before));
         if let Ok(Some(after)) = changed {
             return match self.compare_and_set(stat.as_ref(), &after, Repeat::IfNotApplied, call)? {
                 CasOutcome::Applied => Ok(Some(Change { before, after, lost: 0 })),

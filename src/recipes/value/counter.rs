@@ -42,7 +42,7 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 ///
 /// # What it does not promise
 /// * To be fast across processes: processes that add at the same time slow each other down. A
-///   process that keeps losing [gets a turn](crate::recipes#races-and-turns).
+///   process that keeps losing [makes its rivals pause](crate::recipes#races-and-turns).
 /// * To count as part of a transaction. To count each item of a
 ///   [`LockingQueue`](crate::recipes::LockingQueue) exactly once, read the node, and pass a
 ///   `set_data` with its version to
@@ -206,8 +206,7 @@ impl<N: Number> Counter<N> {
         self.add_until(summand, Deadline::after(timeout))
     }
 
-    /// Like [`add`](Self::add), but tries only once: returns `None` if another process was faster,
-    /// or has [the turn](crate::recipes#races-and-turns).
+    /// Like [`add`](Self::add), but tries only once: returns `None` if another process was faster.
     ///
     /// # Errors
     /// See [`add`](Self::add).
@@ -238,7 +237,7 @@ impl<N: Number> Counter<N> {
     }
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
-    /// faster, or has [the turn](crate::recipes#races-and-turns).
+    /// faster.
     ///
     /// # Errors
     /// See [`add`](Self::add).

@@ -49,7 +49,6 @@ pub(crate) mod configuration;
 pub(crate) mod counter;
 pub(crate) mod modeled;
 pub(crate) mod shared_count;
-mod update_queue;
 
 pub use atomic::{AtomicValue, Change};
 #[cfg(feature = "serde")]

@@ -16,8 +16,8 @@ use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::children;
+use crate::recipes::common::race::{NO_OTHER_WRITERS, Race, Waited};
 use crate::recipes::common::target::Target;
-use crate::recipes::common::turns::{Race, Turns, is_line};
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::value::codec::Codec;
 use crate::recipes::value::configuration::Configuration;
@@ -53,7 +53,7 @@ use crate::recipes::watch::snapshot::is_same_data;
 pub struct Modeled<T> {
     pub(crate) target: Target,
     pub(crate) codec: Codec<T>,
-    turns: Arc<Turns>,
+    race: Arc<Race>,
 }
 
 impl<T> Modeled<T> {
@@ -63,7 +63,7 @@ impl<T> Modeled<T> {
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str, codec: Codec<T>) -> Result<Self> {
         let target = Target::new(client, "modeled", path)?;
-        Ok(Self { target, codec, turns: Arc::new(Turns::new(Race::Write)) })
+        Ok(Self { target, codec, race: Arc::default() })
     }
 
     /// Sets the ACL of the nodes that this creates, parents included. Defaults to all permissions
@@ -84,7 +84,7 @@ impl<T> Modeled<T> {
     /// [`Error::Invalid`] if `name` is not a legal name of a node.
     pub fn child(&self, name: &str) -> Result<Self> {
         let target = children::child_target(&self.target, "child", name)?;
-        Ok(Self { target, codec: self.codec.clone(), turns: Arc::new(Turns::new(Race::Write)) })
+        Ok(Self { target, codec: self.codec.clone(), race: Arc::default() })
     }
 
     /// Returns the value and the node's [`Stat`]. Pass its version to [`set`](Self::set) to write
@@ -204,7 +204,7 @@ impl<T> Modeled<T> {
     }
 
     /// Reads the value, passes it to `change` and writes the result, provided that nobody else has
-    /// written in the meantime. Otherwise it starts over, with the backoff and the turns of an
+    /// written in the meantime. Otherwise it starts over, with the backoff and the pauses of an
     /// [`AtomicValue`](super::AtomicValue), up to the client's call timeout. If `change` returns
     /// `None`, the value is left as it is. Returns the node's [`Stat`].
     ///
@@ -215,7 +215,7 @@ impl<T> Modeled<T> {
     ///   nothing was written.
     /// * [`Error::ConnectionLoss`], [`Error::Timeout`]: see [`Error::applied`].
     pub fn update(&self, mut change: impl FnMut(T) -> Option<T>) -> Result<Stat> {
-        let label = ("update", Race::Write.awaited());
+        let label = ("update", NO_OTHER_WRITERS);
         self.target
             .run(self.target.deadline(), label, |call| self.update_in_call(&mut change, call))
     }
@@ -231,8 +231,8 @@ impl<T> Modeled<T> {
     }
 
     /// Returns the names of the children, sorted. The list is empty if the node does not exist.
-    /// Like [`values`](Self::values), it leaves out the [lines](crate::recipes#races-and-turns) of
-    /// turns.
+    /// Like [`values`](Self::values), it leaves out names that end with `__takers__` or
+    /// `__writers__`, because release 0.1.3 creates such nodes.
     ///
     /// # Errors
     /// Only the errors that every call can return; see [`Error`].
@@ -269,9 +269,9 @@ impl<T> Modeled<T> {
         call: &Call<'_>,
     ) -> Result<Stat> {
         let mut needs_sync = false;
-        let mut competitor = self.turns.competitor(&self.target);
+        let mut competitor = self.race.enter(&self.target, NO_OTHER_WRITERS, call);
         loop {
-            competitor.yield_to_line(call)?;
+            competitor.join_local_queue()?;
             let started = Instant::now();
             let read = if needs_sync { self.read_synced(call) } else { self.read(call) };
             let (value, stat) = match read {
@@ -282,7 +282,10 @@ impl<T> Modeled<T> {
                 }
                 read => read?,
             };
-            let Some(value) = change(value) else {
+            if competitor.before_write(&stat)? == Waited::Yes {
+                continue;
+            }
+            let Some(value) = competitor.run_user_code(|| change(value)) else {
                 if needs_sync {
                     return Ok(stat);
                 }
@@ -296,7 +299,7 @@ impl<T> Modeled<T> {
             };
             match self.set_in_call(&self.encode("update", &value)?, stat.version.into(), call) {
                 Err(error) if error.code() == Some(Code::BadVersion) => {
-                    competitor.back_off(started.elapsed(), call)?;
+                    competitor.back_off(started.elapsed())?;
                 }
                 set => return set,
             }
@@ -399,7 +402,7 @@ impl<T: Send + Sync + 'static> Modeled<T> {
 
 impl<T> Clone for Modeled<T> {
     fn clone(&self) -> Self {
-        Self { target: self.target.clone(), codec: self.codec.clone(), turns: self.turns.clone() }
+        Self { target: self.target.clone(), codec: self.codec.clone(), race: self.race.clone() }
     }
 }
 
@@ -407,4 +410,9 @@ impl<T> fmt::Debug for Modeled<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Modeled").field("path", &self.target.path).finish_non_exhaustive()
     }
+}
+
+/// Whether this is a node in which the writers or consumers of release 0.1.3 line up.
+fn is_line(name: &str) -> bool {
+    name.ends_with("__takers__") || name.ends_with("__writers__")
 }

@@ -83,7 +83,7 @@ fn far_adder_gets_a_turn_although_the_acl_allows_no_children() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         fn counter(client: &Client) -> Counter<i64> {
-            let acl = Acl::world(Permissions::READ | Permissions::WRITE);
+            let acl = Acl::world(Permissions::READ | Permissions::WRITE | Permissions::ADMIN);
             Counter::new(client, "/count").expect("legal").acl([acl])
         }
         let near = counter(&env.client());
@@ -156,24 +156,7 @@ fn short_backoff_of_identical_items_ends_in_time() {
 }
 
 #[test]
-fn paused_caller_in_the_line_delays_a_handle_once() {
-    in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        let client = env.client();
-        client.ensure_path("/count__writers__").expect("created");
-        client.create("/count__writers__/turn", "", CreateMode::EphemeralSequential).expect("new");
-        let counter = Counter::<i64>::new(&client, "/count").expect("legal");
-        let is_delayed = |_: &u32| {
-            let start = Instant::now();
-            counter.add(1).expect("added");
-            start.elapsed() >= ms(2_000)
-        };
-        assert_eq!((0..100).filter(is_delayed).count(), 1);
-    });
-}
-
-#[test]
-fn try_take_drains_a_queue_although_a_dead_caller_is_in_the_line() {
+fn try_take_drains_a_queue_although_release_0_1_3_has_left_a_line() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let client = env.client();
@@ -186,36 +169,16 @@ fn try_take_drains_a_queue_although_a_dead_caller_is_in_the_line() {
 }
 
 #[test]
-fn line_is_no_value_and_is_deleted_after_its_caller_has_died() {
+fn line_of_release_0_1_3_is_no_value() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let client = env.client();
         let near = Counter::<i64>::new(&client, "/a/count").expect("legal");
         near.add(1).expect("added");
-        let connect_string = env.zk.connect_string();
-        let far = sim.process("far", move || {
-            let own = sim.current_process().expect("a process");
-            own.delay(Direction::ToServer, ms(100), Duration::MAX);
-            let client = Client::connect(&connect_string).expect("serves");
-            let counter = Counter::<i64>::new(&client, "/a/count").expect("legal");
-            loop {
-                counter.add(1).expect("it gets a turn");
-            }
-        });
-        // This writer never waits for a turn.
-        while children(&env, "/a/count__writers__").is_empty() {
-            client.set_data("/a/count", "1", Version::Any).expect("there");
-            thread::sleep(ms(10));
-        }
-        far.kill();
+        client.ensure_path("/a/count__writers__").expect("created");
         let parent = Modeled::<String>::new(&client, "/a", Codec::text()).expect("legal");
         assert_eq!(parent.children().expect("listed"), ["count"]);
         assert_eq!(parent.values().expect("read").len(), 1);
-        await_children(&env, "/a/count__writers__", 0);
-        for _ in 0..16 {
-            near.add(1).expect("added");
-        }
-        await_children(&env, "/a", 1);
     });
 }
 

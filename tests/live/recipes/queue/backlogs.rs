@@ -63,6 +63,7 @@ fn counted(env: &TestEnv) -> (Proxy, Client) {
     (proxy, client)
 }
 
+/// Counts the listings with a stat. A locking queue lists its holds that way with its items.
 fn lists(proxy: &Proxy) -> usize {
     proxy.counts().to_server.ops.get(&op::GET_CHILDREN2).copied().unwrap_or(0)
 }
@@ -73,10 +74,10 @@ fn await_no_watch(client: &Client) {
 
 #[test]
 fn take_costs_the_same_with_ten_times_the_items() {
-    // A sync, the item, the queue's node and the delete. With holds also their list, and the
-    // hold.
+    // A sync, the item, the queue's node and the delete. With holds also their list, their
+    // parent's stat, and the hold.
     // The reply to a hold has up to 15 more stats. A list of 200 items has 4,800 bytes.
-    for (is_locking, requests, bytes) in [(false, 4, 500), (true, 6, 2_500)] {
+    for (is_locking, requests, bytes) in [(false, 4, 500), (true, 7, 2_500)] {
         for count in [200, 2_000] {
             let env = TestEnv::new();
             let (proxy, client) = counted(&env);
@@ -137,7 +138,11 @@ fn urgent_item_comes_first_and_the_queue_is_not_listed_for_it() {
             producer.put(Item::new("urgent").priority(99 - round as i32)).expect("put");
             assert_eq!(take().expect("an item"), "urgent");
         }
-        assert!(is_old || lists(&proxy) == 2, "{} lists", lists(&proxy));
+        assert!(
+            is_old || lists(&proxy) == if is_locking { 4 } else { 2 },
+            "{} lists",
+            lists(&proxy)
+        );
         assert_eq!(client.watch_count(), usize::from(!is_old));
         drop(take);
         await_no_watch(&client);
@@ -155,7 +160,7 @@ fn steady_puts_cost_one_more_list_and_then_events() {
             assert_next(&take, [number]);
             producer.put(format!("{:04}", number + 120)).expect("put");
         }
-        assert_eq!((lists(&proxy), client.watch_count()), (2, 1));
+        assert_eq!((lists(&proxy), client.watch_count()), (if is_locking { 4 } else { 2 }, 1));
     }
 }
 
@@ -204,7 +209,7 @@ fn items_that_others_have_removed_or_changed_do_not_confuse_a_consumer() {
         other.set_data(&path(61), "changed", Version::Any).expect("there");
         assert_next(&take, [2, 30, 60]);
         assert_eq!(take().expect("an item"), "changed");
-        assert_eq!(lists(&proxy), 1);
+        assert_eq!(lists(&proxy), if is_locking { 2 } else { 1 });
     }
 }
 
@@ -228,7 +233,7 @@ fn item_that_was_given_back_comes_first_and_batches_are_full() {
     }
     let batch = own.get_many(250).expect("items");
     assert!(batch.iter().map(|held| text(held.data())).eq((55..305).map(|n| format!("{n:04}"))));
-    assert_eq!(lists(&proxy), 1);
+    assert_eq!(lists(&proxy), 2);
 }
 
 #[test]

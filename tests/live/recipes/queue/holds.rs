@@ -193,7 +193,7 @@ fn several_items_are_held_once_when_answers_are_lost() {
     queue.put_many((0..5).map(|n| n.to_string())).expect("put");
     // The directory of the holds is there: else what is lost is a refusal.
     get(&queue).release().expect("held");
-    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2] {
+    for code in [op::MULTI, op::GET_DATA, op::GET_CHILDREN2] {
         for lost in [true, false] {
             if lost {
                 proxy.drop_reply_to(code)

@@ -109,7 +109,7 @@ fn distant_writer_keeps_trying_beside_one_that_never_pauses() {
 }
 
 /// Returns a client with this round trip.
-fn distant_client(zk: &Ensemble, round_trip: Duration) -> Client {
+pub fn distant_client(zk: &Ensemble, round_trip: Duration) -> Client {
     let proxy = Box::leak(Box::new(zk.proxy().unwrap()));
     proxy.delay(Direction::ToClient, round_trip);
     proxy.client().unwrap()

@@ -10,6 +10,7 @@ mod kept_state;
 mod locks;
 mod members;
 mod queues;
+mod races;
 mod releases;
 mod request_counts;
 mod restores;

@@ -90,11 +90,6 @@ enum Takers {
 
 const TAKES: u64 = 60;
 
-/// One call in 16 also looks for rivals that wait for a turn.
-const fn line_listings(calls: u64) -> u64 {
-    calls / 16
-}
-
 /// Checks the requests of [`TAKES`] takes, and the bytes that each receives. The first take of a
 /// handle lists the queue, and so does its first take after a put. These are not counted.
 #[track_caller]
@@ -124,12 +119,7 @@ fn assert_takes(
                 queue.take();
             }
         });
-        let handles = queues.len() as u64;
-        assert_eq!(
-            traffic.requests,
-            requests + handles * line_listings(TAKES / handles),
-            "{takers:?}, {backlog} items"
-        );
+        assert_eq!(traffic.requests, requests, "{takers:?}, {backlog} items");
         assert!(
             traffic.bytes_received / TAKES <= max_bytes,
             "{takers:?}, {backlog} items: {traffic:?}"
@@ -155,9 +145,9 @@ fn take_from_a_long_queue_costs_the_same_with_any_backlog() {
 #[test]
 fn hold_in_a_long_queue_costs_the_same_with_any_backlog() {
     for backlog in [200, 1_000] {
-        assert_takes(Jobs::locking, OneSession, backlog, 6 * TAKES, 1_100);
-        assert_takes(Jobs::locking, OneSessionWithRefills, backlog, 6 * TAKES, 1_300);
-        assert_takes(Jobs::locking, TwoSessionsInTurn, backlog, 562, 1_300);
+        assert_takes(Jobs::locking, OneSession, backlog, 7 * TAKES, 1_200);
+        assert_takes(Jobs::locking, OneSessionWithRefills, backlog, 7 * TAKES, 1_400);
+        assert_takes(Jobs::locking, TwoSessionsInTurn, backlog, 638, 1_400);
     }
 }
 
@@ -176,7 +166,7 @@ fn only_writer_of_a_counter_needs_a_read_and_a_write_for_each_addition() {
         counter.add(1).unwrap();
         let traffic =
             Traffic::during(&clients, || (0..50).for_each(|_| _ = counter.add(1).unwrap()));
-        assert_eq!(traffic.requests, 2 * 50 + line_listings(50));
+        assert_eq!(traffic.requests, 2 * 50);
     });
 }
 
@@ -196,7 +186,7 @@ fn additions_of_threads_share_their_requests() {
             });
             assert_eq!(counter.get().unwrap(), threads * 10);
             // At worst the threads alternate in two groups, each with a read and a write.
-            assert!(traffic.requests <= 2 * 2 * 10 + line_listings(2 * 10), "{traffic:?}");
+            assert!(traffic.requests <= 2 * 2 * 10, "{traffic:?}");
         });
     }
 }

@@ -82,6 +82,7 @@ pub fn run(cluster: Cluster) {
     while processes.iter().any(|process| !process.has_ended()) {
         supply.step();
         contest.check_turns(threads);
+        contest.check_parent();
     }
     // The most serious fault is reported.
     supply.check_items();
@@ -139,7 +140,9 @@ impl Contest {
             let took = sim.now() - started;
             // The client may have moved to another server, or its server is old.
             let has_reconnected = !was_connected || client.stats().disconnects > disconnects;
-            if rival.form == Form::Try && !has_reconnected && took > 60 * round_trip(rival.delay) {
+            let tries_once = rival.form == Form::Try
+                && matches!(self.work, Work::Add | Work::Update | Work::Lock);
+            if tries_once && !has_reconnected && took > 60 * round_trip(rival.delay) {
                 let slow_try = format!("{rival:?} took {took:?}: {result:?}");
                 self.ledger.lock().first_slow_try.get_or_insert(slow_try);
             }
@@ -191,26 +194,33 @@ impl Contest {
     }
 
     /// Whether the documentation promises this caller its turn.
-    fn is_promised_turn(self, rival: Rival) -> bool {
+    fn is_promised_turn(self, rival: Rival, all_round_trips: Duration) -> bool {
+        // The pauses within the default timeout serve 12 calls that are 150 ms away.
+        let races = !matches!(self.work, Work::Lock | Work::Semaphore);
+        if races && rival.delay >= millis(20) && all_round_trips > 12 * millis(150) {
+            return false;
+        }
         let is_patient = rival.call_timeout == DEFAULT_TIMEOUT && !rival.cancels;
         self.work.is_fair() && rival.form == Form::Waiting && is_patient
     }
 
-    /// Fails the seed if a caller starves. Ends the contest once each caller has had its turns.
+    /// Fails the seed if a caller starves. Ends the contest once each caller has had a turn.
     fn check_turns(self, threads: usize) {
         let sim = self.cluster.sim;
         let now = sim.now();
         let ledger = self.ledger.lock();
         let mut is_enough = ledger.callers.len() == threads
             && (ledger.turns >= 150 && now > secs(4) || now > secs(40));
-        for caller in ledger.callers.iter().filter(|it| self.is_promised_turn(it.rival)) {
-            // A caller needs some round trips of its own, however many turns its rivals have then.
-            // The other threads of its process may be ahead of it, and are just as far away.
-            let round_trips = 80 + 4 * (caller.rival.threads as u32 - 1);
+        let round_trips = ledger.callers.iter().map(|it| round_trip(it.rival.delay)).sum();
+        for caller in
+            ledger.callers.iter().filter(|it| self.is_promised_turn(it.rival, round_trips))
+        {
+            // The oldest calls win first, each with about three round trips, in a quarter of the
+            // time.
+            let limit = secs(20) + 12 * round_trips;
             let waited = now.saturating_sub(caller.waits_since);
             let rival_turns = ledger.turns - caller.total_before;
-            let is_starved = waited > secs(6) + round_trips * round_trip(caller.rival.delay)
-                && rival_turns > 100 + 40 * threads as u64;
+            let is_starved = waited > limit && rival_turns > 100 + 40 * threads as u64;
             ensure!(
                 sim,
                 "each caller gets its turn",
@@ -218,18 +228,26 @@ impl Contest {
                 "{:?} has waited for {waited:?} and {rival_turns} turns",
                 caller.rival
             );
-            is_enough &= caller.turns >= 2;
+            is_enough &= caller.turns > 0 && caller.waits_since > secs(2);
         }
         if is_enough {
             self.is_over.store(true, SeqCst);
         }
     }
 
+    fn check_parent(self) {
+        let Cluster { sim, zk, .. } = self.cluster;
+        let names = zk.children(&format!("{ROOT}/work")).unwrap();
+        // Kazoo's layout has a semaphore's lock beside its path.
+        let is_own = |name: &String| ["entries", "taken", "entries-__lock__"].contains(&&**name);
+        ensure!(sim, "nothing appears outside the path", names.iter().all(is_own), "{names:?}");
+    }
+
     fn check_results(self) {
         let sim = self.cluster.sim;
         let Ledger { first_wrong_error: error, first_slow_try: slow, .. } = &*self.ledger.lock();
         ensure!(sim, "an error names the true cause", error.is_none(), "{error:?}");
-        ensure!(sim, "a try_ call returns within a few round trips", slow.is_none(), "{slow:?}");
+        ensure!(sim, "a single try returns within a few round trips", slow.is_none(), "{slow:?}");
     }
 
     fn count_requests(self, client: &Client) {

@@ -6,10 +6,12 @@
 //! |---|---|
 //! | does each of many callers get its turn, at a bounded cost? | [`contest`] |
 //! | what do those callers call? | [`work`] |
+//! | does a backlog drain, and is `None` true? | [`crowd`] |
 //! | does a good item get past failing items? | [`failing_items`] |
 //! | does a process grow with the work that passes? | [`growth`] |
 
 mod contest;
+mod crowd;
 mod failing_items;
 mod growth;
 mod work;
@@ -29,6 +31,8 @@ pub const ALL: &[Scenario<'static>] = &[("load", &|sim| {
     match sim.random(0..=5) {
         0 => failing_items::run(cluster),
         1 => growth::run(cluster),
+        2 if sim.chance(0.2) => crowd::burst(cluster),
+        2 => crowd::try_until_none(cluster),
         _ => contest::run(cluster),
     }
 })];

@@ -1,0 +1,206 @@
+//! The one rule for calls that race: each reads a node, and then writes on a condition.
+//!
+//! A near caller can write many times during one round trip of a far caller, so the far caller
+//! could lose for ever. Such a caller sends a *signal*: it sets the node's ACL to what it is. That
+//! raises the ACL version in the stat, which its rivals read anyway, and they [`pause`]. A signal
+//! only decides who tries first. The conditions of the writes keep the recipes correct.
+//!
+//! No other field of the stat can carry the signal. A temporary child would fire watches, could not
+//! be told from a queue's items, and would make the server delete a value in a container node.
+//!
+//! The writers of one client do not race each other: see [`local_queue`].
+
+mod local_queue;
+mod pause;
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::client::call::Call;
+use crate::client::op;
+use crate::client::rules::retry::Repeat;
+use crate::error::Result;
+use crate::proto::stat::Stat;
+use crate::recipes::common::renewal::is_whole_acl;
+use crate::recipes::common::target::Target;
+use local_queue::{LocalQueue, Ticket};
+use pause::{MAX_PAUSE, SIGNAL_INTERVAL, Signals};
+
+/// What a consumer that loses waits for, as its error names it.
+pub(crate) const NO_OTHER_CONSUMERS: &str = "a moment without other consumers";
+
+/// The same for a writer or a producer.
+pub(crate) const NO_OTHER_WRITERS: &str = "a moment without other writers";
+
+/// What the calls of one client share in the race for one node.
+#[derive(Debug, Default)]
+pub(crate) struct Race {
+    signals: Mutex<Signals>,
+    queue: LocalQueue,
+}
+
+/// One call's part in a race.
+pub(crate) struct Competitor<'a> {
+    race: &'a Race,
+    /// The node that carries the signals.
+    target: &'a Target,
+    awaited: &'static str,
+    call: &'a Call<'a>,
+    /// The time at which the call has entered the race.
+    since: Instant,
+    conflict_count: u32,
+    /// The time of the call's last attempt to send a signal.
+    last_request: Option<Instant>,
+    /// The time of the signal for which this call need not pause, or not again.
+    handled_signal: Option<Instant>,
+    ticket: Option<Ticket<'a>>,
+}
+
+/// Whether a call has waited, so that its last read is out of date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Waited {
+    Yes,
+    No,
+}
+
+impl Race {
+    /// Enters the race for the node of `target`. Sends nothing.
+    pub(crate) fn enter<'a>(
+        &'a self,
+        target: &'a Target,
+        awaited: &'static str,
+        call: &'a Call<'a>,
+    ) -> Competitor<'a> {
+        Competitor {
+            race: self,
+            target,
+            awaited,
+            call,
+            since: Instant::now(),
+            conflict_count: 0,
+            last_request: None,
+            handled_signal: None,
+            ticket: None,
+        }
+    }
+}
+
+impl Competitor<'_> {
+    /// Call this between each read and its write, with the node's stat. Pauses if a rival has asked
+    /// for that, and asks the rivals to pause if this call starves.
+    pub(crate) fn before_write(&mut self, stat: &Stat) -> Result<Waited> {
+        self.before_write_with(stat, || {})
+    }
+
+    /// Like [`before_write`](Self::before_write), and calls `before_pause` before a pause.
+    pub(crate) fn before_write_with(
+        &mut self,
+        stat: &Stat,
+        before_pause: impl FnOnce(),
+    ) -> Result<Waited> {
+        if self.note_read(stat)? == Waited::Yes {
+            return Ok(Waited::Yes);
+        }
+        let now = Instant::now();
+        let mut signals = self.race.signals.lock();
+        let pause_end = signals.pause_end(self.since, now).unwrap_or(now);
+        if pause_end <= now || signals.last_signal == self.handled_signal {
+            return Ok(Waited::No);
+        }
+        self.handled_signal = signals.last_signal;
+        drop(signals);
+        self.call.set_awaited(Some(self.awaited));
+        before_pause();
+        // The pause must not cause a timeout.
+        let left = self.call.deadline().0.map(|end| end.saturating_duration_since(now));
+        self.call.pause((pause_end - now).min(left.map_or(MAX_PAUSE, |left| left / 2)))?;
+        Ok(Waited::Yes)
+    }
+
+    /// The part of [`before_write`](Self::before_write) for a call that has nothing to write yet.
+    pub(crate) fn note_read(&mut self, stat: &Stat) -> Result<Waited> {
+        let mut signals = self.race.signals.lock();
+        signals.note_read(stat.aversion, self.since, Instant::now());
+        let is_due = signals.is_signal_due(self.last_request.unwrap_or(self.since), Instant::now());
+        if self.conflict_count == 0 || !is_due {
+            return Ok(Waited::No);
+        }
+        let is_first = signals.is_first_to_starve(self.since);
+        drop(signals);
+        let sent = self.send_signal(stat);
+        let now = Instant::now();
+        self.last_request = Some(now);
+        if let Some(stat) = sent {
+            let mut signals = self.race.signals.lock();
+            signals.note_read(stat.aversion, self.since, now);
+            if is_first {
+                self.handled_signal = signals.last_signal;
+            }
+        }
+        self.call.check()?;
+        Ok(Waited::Yes)
+    }
+
+    /// Returns the node's new stat, or `None` if another caller was faster or a request has failed.
+    /// The call then simply keeps racing.
+    fn send_signal(&self, seen: &Stat) -> Option<Stat> {
+        let Target { client, path, .. } = self.target;
+        let (acl, stat) = self.call.read(client, op::GetAcl::new(&**path)).ok()?;
+        if stat.aversion != seen.aversion || !is_whole_acl(&acl) {
+            return None;
+        }
+        // The version keeps this write from undoing an operator's change.
+        let set = op::SetAcl::new(&**path, acl).version(stat.aversion);
+        self.call.auxiliary().write(client, set, Repeat::Never).ok()
+    }
+
+    /// Records that another caller was faster. Fails at the deadline.
+    pub(crate) fn note_conflict(&mut self) -> Result<()> {
+        self.conflict_count = self.conflict_count.saturating_add(1);
+        self.call.set_awaited(Some(self.awaited));
+        self.call.check()
+    }
+
+    /// Whether the call has lost for so long that it must not sleep through a pause of its rivals.
+    pub(crate) fn is_starving(&self) -> bool {
+        self.since.elapsed() >= SIGNAL_INTERVAL
+    }
+
+    /// Records a writer's conflict in an attempt that lasted `attempt_time`, and backs off.
+    pub(crate) fn back_off(&mut self, attempt_time: Duration) -> Result<()> {
+        self.note_conflict()?;
+        // The backoff after very many conflicts is short.
+        let conflicts = if self.is_starving() { u32::MAX } else { self.conflict_count };
+        self.call.back_off_after_conflicts(conflicts, attempt_time)
+    }
+
+    /// Starts over after a wait during which there was nothing to race for.
+    pub(crate) fn restart(&mut self) {
+        *self = self.race.enter(self.target, self.awaited, self.call);
+    }
+
+    /// Waits behind the client's other calls, once any of them has had a conflict.
+    pub(crate) fn join_local_queue(&mut self) -> Result<Waited> {
+        let is_alone = self.race.queue.is_empty();
+        if self.ticket.is_some() || (is_alone && self.conflict_count == 0) {
+            return Ok(Waited::No);
+        }
+        self.call.set_awaited(Some(self.awaited));
+        self.ticket = Some(self.race.queue.join(self.call)?);
+        Ok(if is_alone { Waited::No } else { Waited::Yes })
+    }
+
+    /// Lets the client's other calls go ahead.
+    pub(crate) fn leave_local_queue(&mut self) {
+        self.ticket = None;
+    }
+
+    /// Runs code that may be slow, or may itself race for the node.
+    pub(crate) fn run_user_code<T>(&self, code: impl FnOnce() -> T) -> T {
+        match &self.ticket {
+            Some(ticket) => ticket.run_user_code(code),
+            None => code(),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! When a call asks its rivals to pause, and how long they pause. This file sends no requests, and
+//! reads no clock.
+
+use std::time::{Duration, Instant};
+
+/// What one client has seen of a node's ACL version.
+#[derive(Debug, Default)]
+pub(super) struct Signals {
+    /// The version, and the time of its last read.
+    last_read: Option<(i32, Instant)>,
+    /// The time at which the client has seen the last signal.
+    pub(super) last_signal: Option<Instant>,
+    /// The time at which the client was first ready to write after that signal. In a full queue
+    /// that is when there is room, which the starving producer needs too.
+    pause_start: Option<Instant>,
+}
+
+impl Signals {
+    /// Records a read by a call that began at `call_start`. A new version is a signal, unless the
+    /// client was idle before the call: then the signal may be old, and the client is no obstacle.
+    pub(super) fn note_read(&mut self, version: i32, call_start: Instant, now: Instant) {
+        let Some((last_version, read_at)) = self.last_read.replace((version, now)) else { return };
+        let is_busy = call_start < read_at + 2 * MAX_PAUSE;
+        // Another program may set the ACL more often than any caller asks.
+        let is_too_soon = self.last_signal.is_some_and(|at| now + MAX_PAUSE < at + SIGNAL_INTERVAL);
+        if !is_busy {
+            self.last_signal = None;
+        } else if version != last_version && !is_too_soon {
+            self.last_signal = Some(now);
+            self.pause_start = None;
+        }
+    }
+
+    /// Whether a call that has been losing since `since` must send a signal. Every signal restarts
+    /// this wait in all clients, which bounds the signals of the whole fleet.
+    pub(super) fn is_signal_due(&self, since: Instant, now: Instant) -> bool {
+        now >= self.last_signal.map_or(since, |at| at.max(since)) + SIGNAL_INTERVAL
+    }
+
+    /// Whether no older call starves: it would have sent a signal after `since`.
+    pub(super) fn is_first_to_starve(&self, since: Instant) -> bool {
+        self.last_signal.is_none_or(|at| at < since)
+    }
+
+    /// Returns the end of the pause for a call that has been losing since `since`. The longer the
+    /// call had lost at the signal, the sooner it goes on. So the oldest calls win first.
+    pub(super) fn pause_end(&mut self, since: Instant, now: Instant) -> Option<Instant> {
+        let signal = self.last_signal?;
+        let head_start = signal.saturating_duration_since(since) / WAIT_PER_HEAD_START;
+        Some(*self.pause_start.get_or_insert(now) + MAX_PAUSE.saturating_sub(head_start))
+    }
+}
+
+/// A far call needs two or three of its round trips within one pause.
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// The least time between two signals. Pauses thus take at most a quarter of the time.
+pub(super) const SIGNAL_INTERVAL: Duration = MAX_PAUSE.saturating_mul(4);
+
+/// A call that has lost for 16 s does not pause. It then has three more signals within the default
+/// timeout.
+const WAIT_PER_HEAD_START: u32 = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the seconds at which a client pauses that reads a new version in each call.
+    fn pauses(calls: impl Iterator<Item = u32>) -> Vec<u32> {
+        let start = Instant::now();
+        let mut signals = Signals::default();
+        let must_pause = |second: &u32| {
+            let now = start + Duration::from_secs((*second).into());
+            signals.note_read(*second as i32, now, now);
+            signals.pause_end(now, now) > Some(now)
+        };
+        calls.filter(must_pause).collect()
+    }
+
+    #[test]
+    fn frequent_changes_of_the_acl_cause_few_pauses() {
+        assert_eq!(pauses(0..9), [1, 4, 7]);
+    }
+
+    #[test]
+    fn client_with_few_calls_never_pauses() {
+        assert!(pauses((0..20).step_by(2)).is_empty());
+    }
+}

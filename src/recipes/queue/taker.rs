@@ -1,0 +1,143 @@
+//! The state of one call that takes or holds items, and all its waits for rivals.
+
+use std::time::{Duration, Instant};
+
+use crate::backoff::jittered;
+use crate::client::Client;
+use crate::client::call::Call;
+use crate::deadline::Deadline;
+use crate::error::Result;
+use crate::recipes::common::race::{Competitor, NO_OTHER_CONSUMERS, Waited};
+use crate::recipes::common::target::Target;
+use crate::recipes::queue::directory::has_other_writers;
+use crate::recipes::queue::fetch::ItemBatch;
+use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::reader::{ItemFilter, QueueReader};
+use crate::recipes::queue::search::SearchOutcome;
+use crate::recipes::queue::store::ItemStore;
+
+/// Decides which items a call leaves in the queue for now.
+pub(crate) trait SkipPolicy {
+    /// Prepares the answers of [`skips`](Self::skips) for a search for `max` of the `free` items.
+    /// Returns the time from which a search would skip fewer items.
+    fn plan(&self, free: &mut dyn Iterator<Item = &QueueEntry>, max: usize) -> Option<Instant>;
+
+    fn skips(&self, entry: &QueueEntry) -> bool;
+
+    /// Records an item that was read, in a queue of `queue_len` items.
+    fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize);
+}
+
+pub(super) struct Taker<'a> {
+    pub(super) reader: QueueReader<'a>,
+    competitor: Competitor<'a>,
+    policy: Option<&'a dyn SkipPolicy>,
+}
+
+/// What a consumer does after another consumer has taken its item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AfterConflict {
+    /// Try the next item that was already read.
+    TryNextItem,
+    /// Read the queue again, because the consumer has backed off.
+    ReadAgain,
+}
+
+impl<'a> Taker<'a> {
+    pub(super) fn new(
+        store: &'a ItemStore,
+        holds: Option<&'a Target>,
+        policy: Option<&'a dyn SkipPolicy>,
+        client: &'a Client,
+        call: &'a Call<'a>,
+    ) -> Self {
+        let mut reader = QueueReader::for_consumer(store, holds, client, call);
+        reader.cache.contention.begin_call();
+        if let Some(policy) = policy {
+            reader.skips = Box::new(|entry| policy.skips(entry));
+        }
+        let node = holds.unwrap_or(&store.target);
+        Self { reader, competitor: store.consumers.enter(node, NO_OTHER_CONSUMERS, call), policy }
+    }
+
+    /// Reads the first `max` items that are ready. Returns `None` only if there is none.
+    pub(super) fn read_ready(&mut self, max: usize) -> Result<Option<ItemBatch>> {
+        loop {
+            self.plan(max);
+            match self.reader.find_ready(max)? {
+                SearchOutcome::Found(mut batch) => {
+                    self.remove_skipped(&mut batch, max);
+                    if !batch.nodes.is_empty() && self.heed_rivals()? == Waited::No {
+                        return Ok(Some(batch));
+                    }
+                }
+                SearchOutcome::Empty => return Ok(None),
+                SearchOutcome::NeedsListing => self.reader.list()?,
+                SearchOutcome::Contended { read_time } => {
+                    if self.heed_rivals()? == Waited::No {
+                        self.note_conflict(read_time)?;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Continues after [`read_ready`](Self::read_ready) has found no item. The caller must then
+    /// read again.
+    pub(super) fn wait_for_item(&mut self) -> Result<()> {
+        self.reader.cache.contention.reset_backoff();
+        self.reader.call.set_awaited(None);
+        let end = self.plan(1);
+        self.reader.watch_or_wait(Deadline(end))?;
+        self.competitor.restart();
+        Ok(())
+    }
+
+    /// Records that another consumer was faster, and backs off if that has happened twice in a row.
+    /// `attempt_time` is the duration of the failed attempt.
+    pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Result<AfterConflict> {
+        let reader = &mut self.reader;
+        let backoff = reader.cache.contention.note_conflict(attempt_time);
+        self.competitor.note_conflict()?;
+        let Some(backoff) = backoff else { return Ok(AfterConflict::TryNextItem) };
+        if self.competitor.is_starving() {
+            return Ok(AfterConflict::ReadAgain);
+        }
+        // The backoff ends when the other consumers have probably taken the remaining items. The
+        // count stops at the number of items that they can take during the full backoff.
+        let max_count = backoff.div_duration_f64(attempt_time).ceil() as usize;
+        let remaining = reader.matching(ItemFilter::Ready).skip(1).take(max_count).count();
+        let drain_time = attempt_time.saturating_mul(u32::try_from(remaining).unwrap_or(u32::MAX));
+        reader.call.back_off(jittered(backoff.min(drain_time), fastrand::f64()))?;
+        Ok(AfterConflict::ReadAgain)
+    }
+
+    fn plan(&self, max: usize) -> Option<Instant> {
+        self.policy?.plan(&mut self.reader.matching_or_skipped(ItemFilter::Ready), max)
+    }
+
+    /// Removes the items that the policy recognises only by their content.
+    fn remove_skipped(&self, batch: &mut ItemBatch, max: usize) {
+        let Some(policy) = self.policy else { return };
+        for node in &batch.nodes {
+            let Ok((data, _)) = &node.content else { continue };
+            if let Some([payload, ..]) = self.reader.store.kind.unpack(data).as_deref() {
+                policy.note_content(&node.entry, payload, self.reader.cache.entries.len());
+            }
+        }
+        self.plan(max);
+        batch.nodes.retain(|node| !policy.skips(&node.entry));
+    }
+
+    /// Pauses for a starving rival, or asks the rivals to pause.
+    fn heed_rivals(&mut self) -> Result<Waited> {
+        let QueueReader { holds, holds_stat, cache, .. } = &self.reader;
+        match holds {
+            Some(_) => holds_stat.map_or(Ok(Waited::No), |it| self.competitor.before_write(&it)),
+            // The signals on a bounded queue's node belong to its producers. They need room, so
+            // the consumers must not pause.
+            None if has_other_writers(&cache.stat) => Ok(Waited::No),
+            None => self.competitor.before_write(&cache.stat),
+        }
+    }
+}

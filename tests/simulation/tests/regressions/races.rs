@@ -1,0 +1,174 @@
+//! What a whole fleet gets while some of its callers keep losing a race.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::{Counter, LockingQueue, Queue};
+use zookeeper_blocking::testing::{Ensemble, Operation, Trigger};
+use zookeeper_blocking::{Acl, Client, Permissions, RecipeError, Version};
+use zookeeper_sim::{Sim, check};
+
+use crate::contention::distant_client;
+
+const MS: Duration = Duration::from_millis(1);
+const NODE: &str = "/work/entries";
+
+/// Opens a handle, and returns a function that makes one call and says whether it has succeeded.
+type Open = fn(&Client) -> Box<dyn Fn() -> bool>;
+
+const ADD: Open = |client| {
+    let counter: Counter = Counter::new(client, NODE).unwrap();
+    Box::new(move || counter.add(1).is_ok())
+};
+const TAKE: Open = |client| {
+    let queue = Queue::new(client, NODE).unwrap();
+    Box::new(move || queue.take().is_ok())
+};
+const GET: Open = |client| {
+    let queue = LockingQueue::new(client, "/work").unwrap();
+    Box::new(move || queue.get().and_then(|held| held.consume()).is_ok())
+};
+const PUT: Open = |client| {
+    let queue = Queue::new(client, NODE).unwrap().max_items(3);
+    Box::new(move || queue.put("job").is_ok())
+};
+
+#[derive(Default)]
+struct Calls {
+    done: AtomicU32,
+    failed: AtomicU32,
+}
+
+impl Calls {
+    /// Starts sessions that repeat a call until the seed ends.
+    fn start(zk: &Ensemble, open: Open, sessions: u32, round_trip: u32, job: u32) -> &'static Self {
+        let calls: &Self = Box::leak(Box::default());
+        for _ in 0..sessions {
+            let client = distant_client(zk, round_trip * MS);
+            thread::spawn(move || {
+                let call = open(&client);
+                loop {
+                    if call() { &calls.done } else { &calls.failed }.fetch_add(1, SeqCst);
+                    sleep(job * MS);
+                }
+            });
+        }
+        calls
+    }
+
+    fn rate_during(&self, seconds: u32) -> f64 {
+        let before = self.done.load(SeqCst);
+        sleep(seconds * 1_000 * MS);
+        f64::from(self.done.load(SeqCst) - before) / f64::from(seconds)
+    }
+
+    #[track_caller]
+    fn assert_served(&self, least: u32) {
+        let Self { done, failed } = self;
+        assert!(done.load(SeqCst) >= least && failed.load(SeqCst) == 0, "{done:?}, {failed:?}");
+    }
+}
+
+fn server(sim: Sim) -> (&'static Ensemble, Client) {
+    let zk = sim.ensemble(Ensemble::builder().keep_history(false));
+    let client = zk.client().unwrap();
+    client.ensure_path(NODE).unwrap();
+    (zk, client)
+}
+
+#[test]
+fn far_callers_are_served_and_cost_the_fleet_about_a_quarter() {
+    for open in [ADD, TAKE, GET] {
+        check(1, move |sim| {
+            let (zk, admin) = server(sim);
+            Queue::new(&admin, NODE).unwrap().put_many(["job"; 1_500]).unwrap();
+            let near = Calls::start(zk, open, 2, 10, 50);
+            let alone = near.rate_during(5);
+            let far = Calls::start(zk, open, 6, 150, 50);
+            let together = near.rate_during(40);
+            assert!(together > 0.7 * alone, "{alone} a second, then {together}");
+            far.assert_served(6);
+        });
+    }
+}
+
+#[test]
+fn far_callers_that_cannot_win_cost_no_more_than_that() {
+    check(1, |sim| {
+        let (zk, _) = server(sim);
+        let foreign: Open = |client| {
+            let client = client.clone();
+            Box::new(move || client.set_data(NODE, "1", Version::Any).is_ok())
+        };
+        Calls::start(zk, foreign, 1, 10, 100);
+        let near = Calls::start(zk, ADD, 1, 10, 50);
+        let alone = near.rate_during(10);
+        Calls::start(zk, ADD, 2, 150, 50);
+        let together = near.rate_during(20);
+        assert!(together > 0.7 * alone, "{alone} a second, then {together}");
+    });
+}
+
+#[test]
+fn producers_of_a_full_queue_are_served_and_do_not_pause_its_consumer() {
+    check(1, |sim| {
+        let (zk, _) = server(sim);
+        let near = Calls::start(zk, PUT, 5, 2, 0);
+        let far = Calls::start(zk, PUT, 1, 100, 0);
+        let rate = Calls::start(zk, TAKE, 1, 2, 500).rate_during(90);
+        assert!(rate > 1.9, "{rate}");
+        near.assert_served(100);
+        far.assert_served(3);
+    });
+}
+
+#[test]
+fn threads_of_one_handle_put_without_racing_and_find_the_room() {
+    check(2, |sim| {
+        let client = distant_client(server(sim).0, 60 * MS);
+        let queue = Queue::new(&client, NODE).unwrap().max_items(1_000);
+        let put = || (0..10).for_each(|_| assert!(queue.try_put("job").unwrap().is_some()));
+        thread::scope(|scope| (0..32).for_each(|_| _ = scope.spawn(put)));
+        let refused = client.stats().operations["commit"].refused;
+        assert!(refused < 64, "{refused}");
+    });
+}
+
+#[test]
+fn try_put_that_always_loses_names_its_rivals() {
+    check(1, |sim| {
+        let (zk, admin) = server(sim);
+        thread::spawn(move || {
+            while admin.set_data(NODE, "", Version::Any).is_ok() {
+                sleep(50 * MS);
+            }
+        });
+        let queue = Queue::new(&distant_client(zk, 200 * MS), NODE).unwrap().max_items(9);
+        let error = queue.try_put("job").unwrap_err();
+        assert!(matches!(error.recipe(), Some(RecipeError::TimedOut { .. })), "{error}");
+        assert!(error.to_string().contains("other writers"), "{error}");
+    });
+}
+
+#[test]
+fn signal_does_not_undo_a_concurrent_change_of_the_acl() {
+    check(1, |sim| {
+        let (zk, admin) = server(sim);
+        let acl = || [Acl::open(), Acl::digest("new", "example", Permissions::READ)];
+        let proxy = zk.proxy().unwrap();
+        let operator = admin.clone();
+        let is_changed: &AtomicBool = Box::leak(Box::default());
+        let change = move || {
+            operator.set_acl(NODE, acl(), Version::Any).unwrap();
+            is_changed.store(true, SeqCst);
+        };
+        proxy.before(Trigger::new(Operation::SetAcl, NODE), change).unwrap();
+        let counter: Counter = Counter::new(&proxy.client().unwrap(), NODE).unwrap();
+        let lose = |_| admin.set_data(NODE, "1", Version::Any).ok().map(|_| 2);
+        counter.update_timeout(12_000 * MS, lose).unwrap_err();
+        let (found, stat) = admin.get_acl(NODE).unwrap();
+        assert!(is_changed.load(SeqCst) && stat.aversion == 2, "{stat:?}");
+        assert_eq!(found, acl());
+    });
+}
