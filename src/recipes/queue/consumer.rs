@@ -3,7 +3,7 @@
 
 use std::error::Error as StdError;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, iter};
 
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use crate::recipes::queue::consumer_thread::{ConsumerPool, ConsumerThread, Handl
 use crate::recipes::queue::dispatch::Dispatcher;
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item_source::ItemSource;
+use crate::recipes::queue::retries::Retries;
 
 /// A thread that calls a handler with each item of a queue, one after the other, or a pool of such
 /// threads.
@@ -56,11 +57,7 @@ use crate::recipes::queue::item_source::ItemSource;
 /// * The consumer survives lost connections and expired sessions, and runs until it or the client
 ///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and retries with a
 ///   backoff from 0.1 s to 30 s.
-/// * Items that fail do not hold up other items, whatever their priorities. That covers an item
-///   whose handler keeps failing, and an item that cannot be read or removed. If such an item is
-///   still in the queue, the consumer skips it for the item's own backoff, from 0.1 s to 30 s. Each
-///   failure is reported. Retries take at most half of the consumer's time, so with
-///   many slow items they come later than that.
+/// * An item that keeps failing does not block the queue; see [retries](#retries).
 /// * Dropping the consumer stops each thread after its current item; [`close`](Self::close) also
 ///   waits for that. A handler can notice both by [`HeldItem::should_stop`]. If it then returns an
 ///   error, [`ErrorMode::Delete`] removes the unfinished item. If the program exits in the middle
@@ -69,9 +66,20 @@ use crate::recipes::queue::item_source::ItemSource;
 /// # What it does not promise
 /// * That a held item is processed only once. If the session expires, another consumer can get the
 ///   item while the handler is still running. The handler can check [`HeldItem::is_held`].
-/// * A backoff after an item's first failure. With [`ErrorMode::Requeue`], the consumer gets the
-///   item again as soon as it reaches the front of the queue.
 /// * To tell items with the same content and id apart. They share one backoff.
+///
+/// # Retries
+/// An item fails if its handler fails, or if it cannot be read or removed. Each failure is
+/// reported. Each consumer keeps its own record of the failures, in memory.
+///
+/// * After the handler's first failure, the item is retried as soon as it reaches the front of the
+///   queue. After that it has a backoff, which doubles from 0.1 s to 30 s.
+/// * For 3 s after its first failure, the items behind it wait too, so that a brief failure keeps
+///   the order. Then the consumer passes it, and any failed item behind it. Other consumers, the
+///   other threads of a pool and the rest of a batch may get ahead sooner.
+/// * While no item succeeds, all retries share one more backoff: a quarter of the time that the
+///   failures have lasted, up to 30 s. Any success ends it, and new items do not wait for it.
+/// * Retries that fail take about half of the threads' time at most.
 ///
 /// # Removing an item that keeps failing
 /// To remove an unreadable item, delete the node that [`ConsumerError::Queue`] names. To remove an
@@ -187,7 +195,7 @@ impl<I: 'static> ConsumerBuilder<I> {
             batch: self.batch,
             on_error: Mutex::new(self.on_error),
             stop: stop.clone(),
-            failed_items: Mutex::default(),
+            retries: Mutex::new(Retries::new(self.handlers.len() as u32, Instant::now())),
             dispatcher: Dispatcher::new(),
         });
         let mut consumer = Consumer { target, workers: Vec::new(), stop };

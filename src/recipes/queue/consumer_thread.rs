@@ -8,8 +8,7 @@
 //!            └─ error: report it, back off ─────────────────────────────────┘
 //! ```
 //!
-//! An item that fails has its own backoff, during which the consumer skips it: see
-//! [`failed_items`](super::failed_items).
+//! [`retries`](super::retries) decides when a failed item is tried again.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -27,9 +26,9 @@ use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::WorkerContext;
 use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
 use crate::recipes::queue::dispatch::{Dispatcher, Fetcher, Work};
-use crate::recipes::queue::failed_items::{FailedItems, ItemFailure, ItemKey};
 use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::retries::{ItemFailure, ItemKey, Retries};
 use crate::recipes::queue::taker::SkipPolicy;
 
 pub(super) type HandlerFn<I> =
@@ -44,7 +43,7 @@ pub(super) struct ConsumerPool<I> {
     pub(super) batch: usize,
     pub(super) on_error: Mutex<OnErrorFn>,
     pub(super) stop: Arc<StopRequest>,
-    pub(super) failed_items: Mutex<FailedItems>,
+    pub(super) retries: Mutex<Retries>,
     pub(super) dispatcher: Dispatcher<I>,
 }
 
@@ -71,9 +70,9 @@ impl<I> ConsumerThread<'_, I> {
     /// Waits for the items of all idle threads, until the consumer is closed. Returns this thread's
     /// items. After an error, it backs off for all threads, and returns no items.
     fn fetch(&self, fetcher: Fetcher<'_, I>) -> Result<Vec<I>> {
-        let ConsumerPool { target, queue, batch, stop, failed_items, .. } = self.pool;
+        let ConsumerPool { target, queue, batch, stop, retries, .. } = self.pool;
         let max = batch.saturating_mul(fetcher.idle_count);
-        let fetch = |call: &Call<'_>| queue.next_batch(max, stop, failed_items, call);
+        let fetch = |call: &Call<'_>| queue.next_batch(max, stop, retries, call);
         let (items, round) =
             match self.worker.run_until_closed(&target.client, "consumer", &target.path, fetch) {
                 Ok(items) => (items, Ok(())),
@@ -93,7 +92,7 @@ impl<I> ConsumerThread<'_, I> {
         let Some(name) = unreadable_item(&error, self.pool.queue.items_path()) else {
             return Err(error);
         };
-        self.pool.failed_items.lock().note_unreadable(name, Instant::now());
+        self.pool.retries.lock().note_unreadable(name, Instant::now());
         Ok(())
     }
 
@@ -119,39 +118,25 @@ impl<I> ConsumerThread<'_, I> {
         let key = self.pool.queue.key_of(&item);
         let started = Instant::now();
         let outcome = self.call_handler(&item, &node);
-        let settled = self.pool.queue.settle(item, outcome);
-        // This comes before the report, during which another thread could get the item again.
-        if let Some(key) = key {
-            self.note_settled(key, &node, outcome, &settled, started);
+        let ConsumerPool { queue, retries, .. } = self.pool;
+        // This comes before the requeue, after which another thread can get the item.
+        let is_requeued =
+            queue.holds_items() && outcome == HandlerOutcome::Failed(ErrorMode::Requeue);
+        if is_requeued {
+            retries.lock().note_failure(key, ItemFailure::Requeued, started, Instant::now());
         }
-        if let Err(source) = settled {
-            self.report(&ConsumerError::Settle { node, source });
-        }
-    }
-
-    /// Records whether the item at `node`, whose handler began at `started`, has failed.
-    fn note_settled(
-        &self,
-        key: ItemKey,
-        node: &str,
-        outcome: HandlerOutcome,
-        settled: &Result<Option<String>>,
-        started: Instant,
-    ) {
-        let mut failed_items = self.pool.failed_items.lock();
-        let (failure, current_node) = match settled {
-            // Another consumer has the item, or the next request waits for a connection anyway.
-            Err(error) if error.is_lost() || error.is_transient() => return,
-            Err(_) => (ItemFailure::Stuck, Some(node)),
-            Ok(current_node) if outcome == HandlerOutcome::Failed(ErrorMode::Requeue) => {
-                (ItemFailure::Requeued, current_node.as_deref())
+        match queue.settle(item, outcome) {
+            Ok(_) if !is_requeued => retries.lock().note_success(key, Instant::now()),
+            Ok(Some(new_node)) => retries.lock().note_name(path::name(&new_node), key),
+            Ok(None) => {}
+            Err(source) => {
+                // After these errors another consumer has the item, or the next request waits for
+                // a connection anyway.
+                if !is_requeued && !source.is_lost() && !source.is_transient() {
+                    retries.lock().note_failure(key, ItemFailure::Stuck, started, Instant::now());
+                }
+                self.report(&ConsumerError::Settle { node, source });
             }
-            Ok(_) => return failed_items.note_removed(key),
-        };
-        let now = Instant::now();
-        failed_items.note_failure(key, failure, started, now);
-        if let Some(node) = current_node {
-            failed_items.note_name(path::name(node), key, now);
         }
     }
 
@@ -178,22 +163,20 @@ impl<I> ConsumerThread<'_, I> {
     }
 }
 
-impl SkipPolicy for Mutex<FailedItems> {
-    fn plan(&self, free: &mut dyn Iterator<Item = &QueueEntry>, _: usize) -> Option<Instant> {
-        let mut failed = self.lock();
-        failed.begin_search(Instant::now());
-        free.map_while(|entry| failed.skipped_until(&entry.name)).min()
+impl SkipPolicy for Mutex<Retries> {
+    fn plan(&self, free: &mut dyn Iterator<Item = &QueueEntry>, max: usize) -> Option<Instant> {
+        self.lock().plan(free, max, Instant::now())
     }
 
     fn skips(&self, entry: &QueueEntry) -> bool {
-        self.lock().skipped_until(&entry.name).is_some()
+        self.lock().skips(entry)
     }
 
     fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize) {
-        let mut failed = self.lock();
-        failed.forget_old(queue_len, Instant::now());
-        if !failed.is_empty() {
-            failed.note_name(&entry.name, ItemKey::of_content(payload, entry.id()), Instant::now());
+        let mut retries = self.lock();
+        if !retries.is_empty() {
+            retries.forget_surplus(queue_len);
+            retries.note_name(&entry.name, ItemKey::of_content(entry, payload));
         }
     }
 }

@@ -7,8 +7,8 @@ use crate::error::Result;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::consumer_error::ErrorMode;
-use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::item::Item;
+use crate::recipes::queue::retries::ItemKey;
 use crate::recipes::queue::store::ItemStore;
 use crate::recipes::queue::take::WhenEmpty;
 use crate::recipes::queue::taker::SkipPolicy;
@@ -36,7 +36,7 @@ pub(crate) trait ItemSource<I>: Send + Sync {
     fn holds_items(&self) -> bool;
 
     /// Returns the key by which the item is recognised if it comes again.
-    fn key_of(&self, item: &I) -> Option<ItemKey>;
+    fn key_of(&self, item: &I) -> ItemKey;
 
     /// Returns the path of the items' parent.
     fn items_path(&self) -> &str;
@@ -105,8 +105,8 @@ impl<I: FromItem> ItemSource<I> for ItemStore {
         false
     }
 
-    fn key_of(&self, _: &I) -> Option<ItemKey> {
-        None
+    fn key_of(&self, item: &I) -> ItemKey {
+        ItemKey::of_name(item.name())
     }
 
     fn items_path(&self) -> &str {

@@ -10,10 +10,10 @@ use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::acquire::HoldAcquirer;
 use crate::recipes::queue::consumer_error::ErrorMode;
-use crate::recipes::queue::failed_items::ItemKey;
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
 use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::retries::ItemKey;
 use crate::recipes::queue::store::ItemStore;
 use crate::recipes::queue::take::WhenEmpty;
 use crate::recipes::queue::taker::{SkipPolicy, Taker};
@@ -139,8 +139,8 @@ impl ItemSource<HeldItem> for LockingStore {
         true
     }
 
-    fn key_of(&self, item: &HeldItem) -> Option<ItemKey> {
-        Some(ItemKey::of_content(item.data(), item.entry.id()))
+    fn key_of(&self, item: &HeldItem) -> ItemKey {
+        ItemKey::of_content(&item.entry, item.data())
     }
 
     fn items_path(&self) -> &str {

@@ -3,6 +3,7 @@
 
 mod caches;
 mod client;
+mod consumers;
 mod contention;
 mod endless_loops;
 mod fleets;

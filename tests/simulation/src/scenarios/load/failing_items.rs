@@ -59,9 +59,9 @@ pub fn run(cluster: Cluster) {
         });
     }
 
-    // A consumer may first try each bad item twice.
-    let max_wait = secs(2) + 16 * bad_items * round_trip(delay);
-    let patience_after_start = secs(2) + 40 * round_trip(delay) + bad_items * round_trip(delay) * 4;
+    // A consumer may first try each bad item twice, and passes it only after 3 s.
+    let max_wait = secs(5) + 16 * bad_items * round_trip(delay);
+    let patience_after_start = secs(5) + 40 * round_trip(delay) + bad_items * round_trip(delay) * 4;
     let end = secs(70) + max_wait;
     for number in 0.. {
         let data = format!("good {number}");
