@@ -226,7 +226,6 @@ impl HoldAcquirer<'_> {
         directory_check: &Transaction<'static>,
         taker: &mut Taker<'_>,
     ) -> Result<Attempt> {
-        let extra_tries = free_items.len().saturating_sub(1);
         let mut token = ClaimToken::submit(self.holds, self.session, self.call)?;
         let guards = HoldGuards { directory_check, token: Some(&token) };
         let mut held = None;
@@ -244,8 +243,6 @@ impl HoldAcquirer<'_> {
         }
         if held.is_some() {
             token.note_used();
-        } else {
-            taker.reader.cache.contention.note_failed_tries(extra_tries);
         }
         let Some(first) = passed_over else {
             return Ok(Attempt { has_left_items: held.is_some(), held: Vec::from_iter(held) });

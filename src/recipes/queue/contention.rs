@@ -25,8 +25,6 @@ pub(super) struct Contention {
     read_ahead: usize,
     /// How many further items a far consumer tries together with the first free item.
     extra_tries: usize,
-    /// The extra tries of failed attempts that the consumer's items have not paid for yet.
-    try_debt: usize,
     has_large_items: bool,
     /// About the shortest time that a recent attempt to get an item took.
     shortest_attempt: Option<Duration>,
@@ -34,15 +32,11 @@ pub(super) struct Contention {
 
 impl Contention {
     /// Records that a call begins. A consumer that has been idle for longer than its backoff starts
-    /// without one. After a long job it also starts without a debt, because such consumers are
-    /// rarely many at once.
+    /// without one.
     pub(super) fn begin_call(&mut self) {
         let idle_time = self.last_success.take().map(|at| at.elapsed());
         if idle_time.is_none_or(|idle| idle > self.backoff) {
             self.reset_backoff();
-        }
-        if idle_time.zip(self.shortest_attempt).is_some_and(|(idle, it)| idle / LONG_JOB > it) {
-            self.try_debt = 0;
         }
     }
 
@@ -84,13 +78,7 @@ impl Contention {
 
     /// Returns how many items to try in one round trip, in order to hold one of them.
     pub(super) fn items_per_attempt(&self) -> usize {
-        let affordable = MAX_TRY_DEBT.saturating_sub(self.try_debt);
-        if self.is_far() { 1 + self.extra_tries.min(affordable) } else { 1 }
-    }
-
-    /// Records that an attempt has tried `count` items beyond the first, and has got none.
-    pub(super) fn note_failed_tries(&mut self, count: usize) {
-        self.try_debt += count;
+        if self.is_far() { 1 + self.extra_tries } else { 1 }
     }
 
     fn is_far(&self) -> bool {
@@ -108,7 +96,6 @@ impl Contention {
         self.backoff -= self.backoff / BACKOFF_DECAY;
         self.has_conflicted = false;
         self.extra_tries = self.extra_tries.saturating_sub(1);
-        self.try_debt = self.try_debt.saturating_sub(EXTRA_TRIES_PER_ITEM);
         self.last_success = Some(Instant::now());
     }
 
@@ -147,15 +134,6 @@ const FAR_READ_AHEAD: usize = 16;
 /// gets lowers its number of tries by one.
 const MAX_EXTRA_TRIES: usize = 4;
 
-/// Bounds the extra tries of failed attempts on average, however many rivals there are.
-const EXTRA_TRIES_PER_ITEM: usize = 2;
-
-/// How many such tries a consumer may make before its items have paid for them.
-const MAX_TRY_DEBT: usize = 3 * MAX_EXTRA_TRIES;
-
-/// A job is long if it takes as long as this many attempts.
-const LONG_JOB: u32 = 16;
-
 /// From this round trip on, waiting costs a consumer more than the refused writes cost the server.
 const MIN_FAR_ATTEMPT: Duration = Duration::from_millis(1);
 
@@ -182,21 +160,5 @@ mod tests {
         };
         assert_eq!([after(0, 0), after(1, 9_000), after(1, 300)], [1, 5, 1]);
         assert_eq!([after(50, 9_000), after(50, 9_000)], [1, 5]);
-    }
-
-    #[test]
-    fn failed_tries_are_paid_for_by_items() {
-        let mut contention = Contention::default();
-        contention.note_attempt(MIN_FAR_ATTEMPT);
-        let mut attempt = |follows_success| {
-            if follows_success {
-                contention.note_success();
-            }
-            contention.note_overtaken();
-            let items = contention.items_per_attempt();
-            contention.note_failed_tries(items - 1);
-            items
-        };
-        assert_eq!([false, false, false, false, true, true].map(&mut attempt), [5, 5, 5, 1, 3, 3]);
     }
 }

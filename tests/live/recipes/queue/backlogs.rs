@@ -117,7 +117,9 @@ fn sixteen_consumers_do_not_all_ask_for_each_item() {
         let counts = proxy.counts();
         let writes = counts.to_server.ops[&op::MULTI];
         figure("queue: transactions of 16 consumers for 640 items", writes);
-        assert!(writes < 8 * 16 * EACH, "{counts:?}");
+        // With a slow server, each attempt of a locking queue tries up to five items.
+        let per_item = if is_locking { 16 } else { 8 };
+        assert!(writes < per_item * 16 * EACH, "{counts:?}");
         assert!(!counts.to_server.ops.contains_key(&op::ADD_WATCH), "{counts:?}");
     }
 }

@@ -261,10 +261,12 @@ impl Contest {
         let Ledger { calls, requests, refused_writes, .. } = *self.ledger.lock();
         // Each consumer may read each item once, and each waiter may read once after each change.
         let max_requests = (60 + 6 * threads) * calls;
+        // Each attempt of a `get` may try five items.
+        let max_refused = if self.work == Work::Get { 30 } else { 10 } * calls;
         ensure!(
             self.cluster.sim,
             "the requests for one call are bounded",
-            refused_writes <= 10 * calls && requests <= max_requests,
+            refused_writes <= max_refused && requests <= max_requests,
             "{calls} calls have sent {requests} requests, with {refused_writes} refused writes"
         );
     }
