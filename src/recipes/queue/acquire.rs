@@ -13,6 +13,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 use crate::client::call::Call;
 use crate::client::op;
 use crate::client::rules::retry::Repeat;
@@ -380,6 +382,7 @@ impl HoldAcquirer<'_> {
             kind: self.items.kind,
             remainder: item.remainder,
             stop: None,
+            added_ops: Mutex::default(),
         }
     }
 }

@@ -1,7 +1,10 @@
 //! An item that a consumer holds: consume it, requeue it, or give it back.
 
+use std::mem;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::client::call::Call;
 use crate::client::call::read::Existence;
@@ -58,6 +61,8 @@ pub struct HeldItem {
     pub(crate) remainder: Option<Vec<u8>>,
     /// The stop request of the consumer that is handling this item.
     pub(crate) stop: Option<Arc<StopRequest>>,
+    /// What [`add_to_consume`](Self::add_to_consume) has collected.
+    pub(crate) added_ops: Mutex<Transaction<'static>>,
 }
 
 impl HeldItem {
@@ -166,7 +171,26 @@ impl HeldItem {
     /// The errors of [`consume`](Self::consume), and [`Error::Transaction`] if an operation in
     /// `more` was refused. Then nothing was applied, and the item returns to the queue.
     pub fn consume_with(self, more: Transaction<'_>) -> Result<()> {
-        self.finish("consume", more).map(drop)
+        let added = mem::take(&mut *self.added_ops.lock());
+        self.finish("consume", more.and(added)).map(drop)
+    }
+
+    /// Adds operations to the transaction that will consume the item. Sends nothing. This is
+    /// [`consume_with`](Self::consume_with) for the handler of a [`Consumer`](super::Consumer): the
+    /// operations are applied exactly once, even if the handler runs twice for the item. See
+    /// [results and dead letters](super#retries-and-dead-letters) for an example.
+    ///
+    /// The operations are dropped if the item is released or requeued, or if the handler fails. If
+    /// the servers refuse one of them, the item stays in the queue, and a consumer reports
+    /// [`Settle`](super::ConsumerError::Settle).
+    pub fn add_to_consume(&self, ops: Transaction<'static>) {
+        let mut added = self.added_ops.lock();
+        *added = mem::take(&mut *added).and(ops);
+    }
+
+    /// Removes an item whose handler has failed, without the handler's operations.
+    pub(crate) fn discard(self) -> Result<()> {
+        self.finish("consume", Transaction::new()).map(drop)
     }
 
     /// Removes the item and the hold, in one transaction with `more`. Returns the transaction's

@@ -11,7 +11,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::client::Client;
+use crate::client::{Client, op};
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
@@ -49,7 +49,8 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// # What it does not promise
 /// * That an item is processed only once. A consumer whose session has expired may still be working
 ///   when another consumer gets the item. So check [`is_held`](HeldItem::is_held), and write to
-///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with).
+///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with), or in a handler by
+///   [`add_to_consume`](HeldItem::add_to_consume).
 /// * Anything that a [`Queue`](super::Queue) does not promise about fairness, length, or the
 ///   deletion of the queue's node.
 ///
@@ -185,6 +186,15 @@ impl LockingQueue {
         items: impl IntoIterator<Item = I>,
     ) -> Result<Option<Vec<String>>> {
         self.store.items.try_put(items.into_iter().map(Into::into))
+    }
+
+    /// Returns an operation that puts `item` as part of a transaction: see
+    /// [`Queue::put_op`](super::Queue::put_op).
+    ///
+    /// # Errors
+    /// See [`Queue::put_op`](super::Queue::put_op).
+    pub fn put_op<Via>(&self, item: impl IntoItem<Via>) -> Result<op::Create<'static>> {
+        self.store.items.put_op(&item.into_item())
     }
 
     /// Gets the first item that nobody holds, and holds it. Waits for one up to the client's call

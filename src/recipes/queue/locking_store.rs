@@ -153,10 +153,8 @@ impl ItemSource<HeldItem> for LockingStore {
 
     fn settle(&self, item: HeldItem, outcome: HandlerOutcome) -> Result<Option<String>> {
         match outcome {
-            HandlerOutcome::Succeeded | HandlerOutcome::Failed(ErrorMode::Delete) => {
-                item.consume()?;
-                Ok(None)
-            }
+            HandlerOutcome::Succeeded => item.consume().map(|()| None),
+            HandlerOutcome::Failed(ErrorMode::Delete) => item.discard().map(|()| None),
             HandlerOutcome::Failed(ErrorMode::Requeue) => item.move_to_end(),
         }
     }

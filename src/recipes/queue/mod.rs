@@ -31,30 +31,35 @@
 //! # Retries and dead letters
 //!
 //! A queue does not count how often an item has failed. To limit the attempts, store a count in the
-//! item, and replace the item in one transaction. The new item goes to the end of the queue, or to
-//! a queue of failed items:
+//! item. The handler then replaces each item with a result, a new attempt or a dead letter. That
+//! happens in the transaction that consumes the item, and therefore exactly once:
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-//! use zookeeper_blocking::{Client, CreateMode, Transaction, op, recipes::LockingQueue};
+//! use zookeeper_blocking::{Client, Error, Transaction, recipes::LockingQueue};
 //!
 //! let zk = Client::connect(connect_string)?;
-//! zk.ensure_path("/app/failed/entries")?;
 //! let jobs = LockingQueue::new(&zk, "/app/jobs")?;
-//! jobs.put("0 resize 7.png")?;
+//! let results = LockingQueue::new(&zk, "/app/results")?;
+//! let failed = LockingQueue::new(&zk, "/app/failed")?;
+//! jobs.put_many(["0 21", "0 no number"])?;
 //!
-//! // After the work on an item has failed:
-//! let held = jobs.get()?;
-//! let text = String::from_utf8_lossy(held.data()).into_owned();
-//! let (failures, job) = text.split_once(' ').unwrap_or(("0", &text));
-//! let failures = failures.parse().unwrap_or(0) + 1;
-//! let queue = if failures < 3 { "/app/jobs" } else { "/app/failed" };
-//! // The items of a `LockingQueue` are the nodes `entries/entry-<priority>-<number>` below its path.
-//! let item = op::Create::new(format!("{queue}/entries/entry-100-"))
-//!     .data(format!("{failures} {job}"))
-//!     .mode(CreateMode::PersistentSequential);
-//! held.consume_with(Transaction::new().op(item))?;
-//! # assert_eq!(jobs.get()?.data(), b"1 resize 7.png");
+//! let consumer = jobs.clone().consumer(move |held| {
+//!     let text = String::from_utf8_lossy(held.data());
+//!     let (failures, job) = text.split_once(' ').unwrap_or(("0", &text));
+//!     let failures: u32 = failures.parse().unwrap_or(0);
+//!     let put = match job.parse::<f64>() {
+//!         Ok(number) => results.put_op((2.0 * number).to_string())?,
+//!         Err(_) if failures < 2 => jobs.put_op(format!("{} {job}", failures + 1))?,
+//!         Err(_) => failed.put_op(job)?,
+//!     };
+//!     held.add_to_consume(Transaction::new().op(put));
+//!     Ok::<_, Error>(())
+//! });
+//! let consumer = consumer.start()?;
+//! assert_eq!(LockingQueue::new(&zk, "/app/results")?.get()?.data(), b"42");
+//! assert_eq!(LockingQueue::new(&zk, "/app/failed")?.get()?.data(), b"no number");
+//! consumer.close()?;
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!

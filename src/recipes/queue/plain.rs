@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::client::Client;
+use crate::client::{Client, op};
 use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
@@ -157,6 +157,34 @@ impl Queue {
         items: impl IntoIterator<Item = I>,
     ) -> Result<Option<Vec<String>>> {
         self.items.try_put(items.into_iter().map(Into::into))
+    }
+
+    /// Returns an operation that puts `item` as part of a transaction: a leader's
+    /// [transaction](crate::recipes::lock::Hold::transaction), or the
+    /// [consume](super::HeldItem::add_to_consume) of another item. The client of that transaction
+    /// must have the same chroot as this handle.
+    ///
+    /// This call takes one round trip, and creates the queue's node if it is missing.
+    ///
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// use zookeeper_blocking::{Client, recipes::{Lock, Queue}};
+    ///
+    /// let zk = Client::connect(connect_string)?;
+    /// let jobs = Queue::new(&zk, "/app/jobs")?;
+    /// let guard = Lock::new(&zk, "/app/scheduler")?.acquire()?;
+    /// // The item is put only while the lock is held.
+    /// guard.transaction().op(jobs.put_op("nightly report")?).commit()?;
+    /// assert_eq!(jobs.take()?.data, b"nightly report");
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Error::Invalid`](crate::Error::Invalid) if the queue's [kind](QueueKind) does not allow
+    /// the item, or if the handle has [`max_items`](Self::max_items): a transaction cannot wait for
+    /// room.
+    pub fn put_op<Via>(&self, item: impl IntoItem<Via>) -> Result<op::Create<'static>> {
+        self.items.put_op(&item.into_item())
     }
 
     /// Removes the first item from the queue and returns it. Waits for an item up to the client's

@@ -12,6 +12,7 @@
 //! transaction fails. A take in between does no harm, because it only makes room. The stat has both
 //! the version and the number of children, so a queue with room is not listed.
 
+use std::borrow::Cow;
 use std::time::Instant;
 
 use crate::client::call::Call;
@@ -24,6 +25,7 @@ use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::race::{NO_OTHER_WRITERS, Waited};
+use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::reader::{Consistency, QueueReader};
 use crate::recipes::queue::store::ItemStore;
@@ -59,6 +61,22 @@ impl ItemStore {
         self.put_items(items, WhenNoRoom::Return)
     }
 
+    /// Returns the operation that puts `item`. Creates the queue's node, which a transaction cannot.
+    pub(crate) fn put_op(&self, item: &Item) -> Result<op::Create<'static>> {
+        let Target { client, path, .. } = &self.target;
+        let invalid = |why| Error::invalid("put_op", path, why);
+        if self.max_items.is_some() {
+            return Err(invalid(
+                "a transaction cannot wait for room; use a handle without max_items",
+            ));
+        }
+        let prefix = self.target.below(&self.kind.prefix(item).map_err(invalid)?);
+        self.target.run(self.target.deadline(), "put_op", |call| {
+            if call.exists(client, path)?.exists() { Ok(()) } else { self.ensure_node(call) }
+        })?;
+        Ok(self.create_op(prefix).data(self.kind.pack(&item.data).into_owned()))
+    }
+
     fn put_items(
         &self,
         items: impl IntoIterator<Item = Item>,
@@ -81,7 +99,8 @@ impl ItemStore {
                 .map_err(|why| Error::invalid("put", &self.target.path, why))?;
             nodes.push((self.target.below(&prefix), self.kind.pack(&item.data)));
         }
-        let creates: Vec<_> = nodes.iter().map(|(path, data)| self.create_op(path, data)).collect();
+        let creates: Vec<_> =
+            nodes.iter().map(|(path, data)| self.create_op(path).data(&**data)).collect();
 
         self.target.run(deadline, ("put", "room in the queue"), |call| {
             let Some(max_items) = self.max_items else {
@@ -94,8 +113,8 @@ impl ItemStore {
         })
     }
 
-    fn create_op<'n>(&self, path: &'n str, data: &'n [u8]) -> op::Create<'n> {
-        let create = op::Create::new(path).mode(CreateMode::PersistentSequential).data(data);
+    fn create_op<'n>(&self, path: impl Into<Cow<'n, str>>) -> op::Create<'n> {
+        let create = op::Create::new(path).mode(CreateMode::PersistentSequential);
         create.acl(self.target.acl.iter().cloned())
     }
 

@@ -1,14 +1,16 @@
 //! When a consumer retries an item, and what its handler writes.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Mutex;
 use std::sync::mpsc::channel;
 use std::thread::sleep;
 use std::time::Duration;
 
+use zookeeper_blocking::Transaction;
 use zookeeper_blocking::recipes::LockingQueue;
-use zookeeper_blocking::recipes::queue::{Item, QueueKind};
-use zookeeper_blocking::testing::Ensemble;
+use zookeeper_blocking::recipes::queue::{ErrorMode, Item, QueueKind};
+use zookeeper_blocking::testing::{Ensemble, Fault, Operation, Trigger};
 use zookeeper_sim::{Sim, check};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -82,5 +84,54 @@ fn brief_failures_keep_the_order_of_priorities() {
         });
         let _consumer = consumer.on_error(|_| {}).start().unwrap();
         assert_eq!([(); 3].map(|()| done.recv_timeout(5 * SECOND).unwrap()), [0, 1, 2]);
+    });
+}
+
+#[test]
+fn result_of_a_handler_is_put_once_whatever_is_lost() {
+    check(12, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let proxy = zk.proxy().unwrap();
+        let client = proxy.client().unwrap();
+        let jobs = LockingQueue::new(&client, "/jobs").unwrap();
+        let results =
+            LockingQueue::with_lock_path(&client, "/results", "/held", QueueKind::Id).unwrap();
+        jobs.put("job").unwrap();
+        let fault = if sim.chance(0.5) { Fault::LoseReply } else { Fault::LoseRequest };
+        let fault = proxy.once(Trigger::new(Operation::Create, "/results/*"), fault);
+        let output = results.clone();
+        let mut attempt = 0;
+        let consumer = jobs.consumer(move |item| {
+            attempt += 1;
+            let put = output.put_op(Item::new([attempt]).id("a")).unwrap();
+            item.add_to_consume(Transaction::new().op(put));
+            match attempt {
+                1 => Err(io::Error::other("too late")),
+                2 => zk.expire(client.session_id()),
+                _ => Ok(()),
+            }
+        });
+        let _consumer = consumer.on_error(|_| {}).start().unwrap();
+        sleep(30 * SECOND);
+        assert!(fault.has_happened());
+        assert_eq!((jobs.count().unwrap(), results.count().unwrap()), (0, 1));
+        assert_eq!(results.get().unwrap().data(), [3]);
+    });
+}
+
+#[test]
+fn failed_handler_writes_nothing_although_its_item_is_deleted() {
+    check(1, |sim| {
+        let queue = queue(sim, QueueKind::Priority);
+        assert!(queue.clone().max_items(5).put_op("job").is_err());
+        let put = queue.put_op("result").unwrap();
+        queue.put("job").unwrap();
+        let consumer = queue.consumer(move |item| {
+            item.add_to_consume(Transaction::new().op(put.clone()));
+            Err("on purpose")
+        });
+        let _consumer = consumer.error_mode(ErrorMode::Delete).on_error(|_| {}).start().unwrap();
+        sleep(SECOND);
+        assert_eq!(queue.count().unwrap(), 0);
     });
 }
