@@ -5,6 +5,7 @@
 //! client at a time watches the leases, and their number never exceeds the maximum.
 
 mod limit;
+mod try_acquire;
 
 use std::fmt;
 use std::ops::Deref;
@@ -186,13 +187,17 @@ impl Semaphore {
             .and_then(|leases| self.single_lease(leases))
     }
 
-    /// Acquires a lease if one is free. Returns `None` if none is, or if another client is
-    /// acquiring one at this moment.
+    /// Acquires a lease if one is free. Returns `None` if each lease is taken, or goes to a caller
+    /// that came earlier.
+    ///
+    /// Callers take their leases one after the other, so this call waits for earlier callers. If
+    /// one of them does not finish within about 1 s, the free leases count as reserved for it: it
+    /// [waits for several leases](Self::acquire_many), or has died and still has its session.
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> Result<Option<SemaphoreGuard>> {
-        let leases = self.target.try_run("try_acquire", |call| self.acquire_in_call(1, call))?;
+        let leases = self.try_acquire_leases(1, "try_acquire")?;
         leases.map(|leases| self.single_lease(leases)).transpose()
     }
 
@@ -220,12 +225,13 @@ impl Semaphore {
     }
 
     /// Acquires `count` leases if that many are free; otherwise acquires none and returns `None`.
+    /// See [`try_acquire`](Self::try_acquire) for other callers at the same time.
     ///
     /// # Errors
     /// See [`acquire_many`](Self::acquire_many).
     pub fn try_acquire_many(&self, count: u32) -> Result<Option<Vec<SemaphoreGuard>>> {
         self.check_count(count, "try_acquire_many")?;
-        self.target.try_run("try_acquire_many", |call| self.acquire_in_call(count, call))
+        self.try_acquire_leases(count, "try_acquire_many")
     }
 
     /// Ends all current waits on this handle and its clones, with
@@ -296,7 +302,7 @@ impl Semaphore {
         })
     }
 
-    /// Runs a call that waits only for the servers, and never for other clients.
+    /// Runs a call that does not wait for a lease.
     fn run<T>(&self, op: &'static str, work: impl FnOnce(&Call<'_>) -> Result<T>) -> Result<T> {
         self.target.run(self.target.deadline(), op, work)
     }
@@ -308,26 +314,49 @@ impl Semaphore {
         op: &'static str,
     ) -> Result<Vec<SemaphoreGuard>> {
         self.check_count(count, op)?;
-        self.target.run(deadline, (op, "a lease"), |call| self.acquire_in_call(count, call))
+        let take = |call: &Call<'_>| {
+            self.lock_queue().while_held(call, |lock| self.take_leases(count, &lock, call))
+        };
+        self.target.run(deadline, (op, "a lease"), |call| self.acquire_in_call(call, || take(call)))
     }
 
-    fn acquire_in_call(&self, count: u32, call: &Call<'_>) -> Result<Vec<SemaphoreGuard>> {
+    fn try_acquire_leases(
+        &self,
+        count: u32,
+        op: &'static str,
+    ) -> Result<Option<Vec<SemaphoreGuard>>> {
+        let take = |call: &Call<'_>| {
+            call.in_a_session(&self.target.client, |session| {
+                let spare = || self.spare_leases(count, session, call);
+                while let Some(lock) =
+                    try_acquire::lock_unless_full(&self.lock_queue(), spare, session, call)?
+                {
+                    match call.try_to(|call| self.take_leases(count, &lock, call))? {
+                        Some(Some(leases)) => return Ok(leases),
+                        Some(None) => call.check()?,
+                        None => break,
+                    }
+                }
+                Ok(Vec::new())
+            })
+        };
+        let leases = self.run(op, |call| self.acquire_in_call(call, || take(call)))?;
+        Ok(if leases.is_empty() { None } else { Some(leases) })
+    }
+
+    /// Calls `take`, and reports its leases to the monitors.
+    fn acquire_in_call(
+        &self,
+        call: &Call<'_>,
+        take: impl FnOnce() -> Result<Vec<SemaphoreGuard>>,
+    ) -> Result<Vec<SemaphoreGuard>> {
         let mut report = WaitReport::begin(&self.target.client, "semaphore", self.path(), call);
         if self.style == NameStyle::Curator
             && matches!(self.limit.storage, LimitStorage::OnNodeFollowed)
         {
             self.ensure_node_with_max(call)?;
         }
-        if call.is_try_only() {
-            self.end_try_if_full(count, call)?;
-        }
-        let mut leases = self.lock_queue().while_held(call, |lock| {
-            self.wait_for_free_leases(count, lock.session(), call)?;
-            let leases = (0..count).map(|_| self.take_lease(&lock, call));
-            let leases: Option<Vec<_>> = leases.collect::<Result<_>>()?;
-            // A lease may have been lost during the wait for the replies.
-            Ok(leases.filter(|leases| leases.iter().all(|lease| lease.is_held())))
-        })?;
+        let mut leases = take()?;
         for lease in &mut leases {
             lease.0.report_acquired(&mut report);
         }
@@ -345,14 +374,25 @@ impl Semaphore {
         EnsurePath { data, ..EnsurePath::parents(acl) }.create(&call.auxiliary(), client, path)
     }
 
-    /// If too few leases are free, ends a `try_` call early. The call then does not take the lock,
-    /// which would delay other clients.
-    fn end_try_if_full(&self, count: u32, call: &Call<'_>) -> Result<()> {
-        let usage = call.in_a_session(&self.target.client, |session| {
-            let read = || self.read_usage(session, UsageRead::List, call);
-            call.read_with_sync_fallback(session, |usage| usage.has_free(count), read)
-        })?;
-        if usage.has_free(count) { Ok(()) } else { call.check_may_wait() }
+    /// Returns how many leases are free beyond `count`, or `None` if too few are free.
+    fn spare_leases(&self, count: u32, client: &Client, call: &Call<'_>) -> Result<Option<usize>> {
+        let read = || self.read_usage(client, UsageRead::List, call);
+        let usage = call.read_with_sync_fallback(client, |usage| usage.has_free(count), read)?;
+        Ok((usage.max as usize).checked_sub(usage.lease_count.saturating_add(count as usize)))
+    }
+
+    /// Waits for `count` free leases, and takes them. Returns `None` if the `lock` was lost.
+    fn take_leases(
+        &self,
+        count: u32,
+        lock: &Hold,
+        call: &Call<'_>,
+    ) -> Result<Option<Vec<SemaphoreGuard>>> {
+        self.wait_for_free_leases(count, lock.session(), call)?;
+        let leases = (0..count).map(|_| self.take_lease(lock, call));
+        let leases: Option<Vec<_>> = leases.collect::<Result<_>>()?;
+        // A lease may have been lost during the wait for the replies.
+        Ok(leases.filter(|leases| leases.iter().all(|lease| lease.is_held())))
     }
 
     fn wait_for_free_leases(&self, count: u32, client: &Client, call: &Call<'_>) -> Result<()> {

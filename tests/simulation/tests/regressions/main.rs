@@ -15,3 +15,4 @@ mod races;
 mod releases;
 mod request_counts;
 mod restores;
+mod semaphores;
