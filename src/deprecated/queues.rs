@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use super::queue_methods::item;
 use super::to_legacy_timeout;
-use crate::recipes::queue::item_source::FromItem;
+use crate::recipes::queue::consumer::item_source::FromItem;
 use crate::recipes::queue::{ConsumerBuilder, HeldItem, Item, QueueKind};
 use crate::recipes::{LockingQueue, Queue};
 use crate::{Acl, Client, Result};

@@ -23,9 +23,9 @@ use crate::recipes::common::named_node::NamedNode;
 use crate::recipes::common::stop::{StopRequest, unless_silent};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::kind::{QueueEntry, QueueKind, due_prefix};
-use crate::recipes::queue::name_cache::{ListingId, NameCachePool};
-use crate::recipes::queue::renewal::renew_if_due;
+use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind, due_prefix};
+use crate::recipes::queue::layout::renewal::renew_if_due;
+use crate::recipes::queue::reader::name_cache::{ListingId, NameCachePool};
 
 /// An item of a [`LockingQueue`](super::LockingQueue) that this process holds.
 ///

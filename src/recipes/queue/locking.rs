@@ -16,10 +16,10 @@ use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::consumer::ConsumerBuilder;
+use crate::recipes::queue::consumer::handle::ConsumerBuilder;
 use crate::recipes::queue::held_item::HeldItem;
 use crate::recipes::queue::item::{IntoItem, Item};
-use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::layout::kind::QueueKind;
 use crate::recipes::queue::locking_store::LockingStore;
 
 /// A queue whose items stay in it until a consumer has finished them. If the consumer dies first,

@@ -8,15 +8,15 @@ use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::acquire::HoldAcquirer;
-use crate::recipes::queue::consumer_error::ErrorMode;
+use crate::recipes::queue::calls::acquire::HoldAcquirer;
+use crate::recipes::queue::calls::take::WhenEmpty;
+use crate::recipes::queue::calls::taker::{SkipPolicy, Taker};
+use crate::recipes::queue::consumer::error::ErrorMode;
+use crate::recipes::queue::consumer::item_source::{HandlerOutcome, ItemSource};
+use crate::recipes::queue::consumer::retries::ItemKey;
 use crate::recipes::queue::held_item::HeldItem;
-use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
-use crate::recipes::queue::kind::QueueKind;
-use crate::recipes::queue::retries::ItemKey;
+use crate::recipes::queue::layout::kind::QueueKind;
 use crate::recipes::queue::store::ItemStore;
-use crate::recipes::queue::take::WhenEmpty;
-use crate::recipes::queue::taker::{SkipPolicy, Taker};
 
 /// Where the items and the holds of a locking queue are stored.
 #[derive(Clone, Debug)]

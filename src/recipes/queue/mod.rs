@@ -183,50 +183,28 @@
 
 // | question | file |
 // |---|---|
-// | what is public? | `plain`, `locking`, `held_item`, `consumer`, `consumer_error`, `item` |
+// | what is public? | `plain`, `locking`, `held_item`, `item` |
 // | what does a handle consist of? | `store`, `locking_store` |
-// | how are items named and packed? | `kind`, `curator_format` |
-// | how is an item put, taken, held or counted? | `put`; `take` and `removal`; `acquire` and `claim_token`; `queries` |
-// | what do the threads of a consumer do? | `consumer_thread`, `dispatch`, `item_source` |
-// | how does a call find the first items? | `reader`, which lists its four parts |
-// | what does a handle remember between calls? | `name_cache`, `contention`; a consumer also `failed_items` |
-// | what if the queue's node is replaced, or its numbers run out? | `directory`, `renewal` |
+// | what does a `Consumer` do, and when does it retry? | `consumer/` |
+// | how is an item put, taken or held, and how does a call wait? | `calls/` |
+// | which items are the first? | `reader/` |
+// | how are items stored in nodes? | `layout/` |
 
-mod acquire;
-mod claim_token;
+mod calls;
 pub(crate) mod consumer;
-pub(crate) mod consumer_error;
-mod consumer_thread;
-mod contention;
-mod curator_format;
-mod directory;
-mod dispatch;
-mod fetch;
 pub(crate) mod held_item;
 pub(crate) mod item;
-pub(crate) mod item_source;
-pub(crate) mod kind;
+pub(crate) mod layout;
 pub(crate) mod locking;
 mod locking_store;
-mod name_cache;
 pub(crate) mod plain;
-mod put;
-mod queries;
 mod reader;
-mod refresh;
-mod removal;
-mod renewal;
-mod retries;
-mod search;
 mod store;
-mod take;
-mod taker;
-mod wait;
 
-pub use consumer::{Consumer, ConsumerBuilder};
-pub use consumer_error::{ConsumerError, ErrorMode};
+pub use consumer::error::{ConsumerError, ErrorMode};
+pub use consumer::handle::{Consumer, ConsumerBuilder};
 pub use held_item::HeldItem;
 pub use item::{IntoItem, Item};
-pub use kind::QueueKind;
+pub use layout::kind::QueueKind;
 pub use locking::LockingQueue;
 pub use plain::Queue;

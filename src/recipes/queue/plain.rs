@@ -9,10 +9,10 @@ use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::proto::acl::Acl;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::consumer::ConsumerBuilder;
+use crate::recipes::queue::consumer::handle::ConsumerBuilder;
+use crate::recipes::queue::consumer::item_source::FromItem;
 use crate::recipes::queue::item::{IntoItem, Item};
-use crate::recipes::queue::item_source::FromItem;
-use crate::recipes::queue::kind::QueueKind;
+use crate::recipes::queue::layout::kind::QueueKind;
 use crate::recipes::queue::store::ItemStore;
 
 /// A first-in, first-out queue, whose items are removed when a consumer takes them.

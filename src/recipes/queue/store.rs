@@ -8,12 +8,12 @@ use crate::client::op::CreateMode;
 use crate::error::Result;
 use crate::recipes::common::race::Race;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::directory::QueueDirectory;
-use crate::recipes::queue::kind::{QueueEntry, QueueKind};
-use crate::recipes::queue::name_cache::NameCachePool;
+use crate::recipes::queue::layout::directory::QueueDirectory;
+use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::reader::name_cache::NameCachePool;
 
-/// The items of a queue. Its operations are in [`put`](super::put), [`take`](super::take) and
-/// [`queries`](super::queries).
+/// The items of a queue. Its operations are in [`put`](super::calls::put),
+/// [`take`](super::calls::take) and [`queries`](super::calls::queries).
 #[derive(Clone, Debug)]
 pub(crate) struct ItemStore {
     /// The queue's node, whose children are the items.
@@ -48,7 +48,7 @@ impl ItemStore {
     }
 
     /// Creates the queue's node and its parents, where they are missing. The queue's node is never
-    /// a container: see [`directory`](super::directory).
+    /// a container: see [`directory`](super::layout::directory).
     pub(crate) fn ensure_node(&self, call: &Call<'_>) -> Result<()> {
         let Target { client, path, acl, .. } = &self.target;
         let nodes = EnsurePath { mode: Some(CreateMode::Persistent), ..EnsurePath::parents(acl) };

@@ -1,4 +1,4 @@
-//! The loop that each thread of a [consumer](super::consumer) runs.
+//! The loop that each thread of a [consumer](super::handle) runs.
 //!
 //! ```text
 //!            ┌──────────────────────────────────────────────────────────────┐
@@ -24,12 +24,12 @@ use crate::proto::code::Code;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::WorkerContext;
-use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
-use crate::recipes::queue::dispatch::{Dispatcher, Fetcher, Work};
-use crate::recipes::queue::item_source::{HandlerOutcome, ItemSource};
-use crate::recipes::queue::kind::QueueEntry;
-use crate::recipes::queue::retries::{ItemFailure, ItemKey, Retries};
-use crate::recipes::queue::taker::SkipPolicy;
+use crate::recipes::queue::calls::taker::SkipPolicy;
+use crate::recipes::queue::consumer::dispatch::{Dispatcher, Fetcher, Work};
+use crate::recipes::queue::consumer::error::{ConsumerError, ErrorMode};
+use crate::recipes::queue::consumer::item_source::{HandlerOutcome, ItemSource};
+use crate::recipes::queue::consumer::retries::{ItemFailure, ItemKey, Retries};
+use crate::recipes::queue::layout::kind::QueueEntry;
 
 pub(super) type HandlerFn<I> =
     Box<dyn FnMut(&I) -> Result<(), Box<dyn StdError + Send + Sync>> + Send>;

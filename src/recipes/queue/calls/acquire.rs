@@ -1,6 +1,7 @@
 //! Acquires holds on the free items of a locking queue.
 //!
-//! After a [search](super::search) has read an item, one transaction does three things:
+//! After a [search](crate::recipes::queue::reader::search) has read an item, one transaction does
+//! three things:
 //!
 //! 1. It creates the hold's node, which fails if another consumer holds the item.
 //! 2. It writes the hold's node again. So the hold's version differs from the version 0 that other
@@ -27,24 +28,24 @@ use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::named_node::{INITIAL_VERSION, NamedNode, PendingNode};
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::claim_token::ClaimToken;
-use crate::recipes::queue::curator_format;
-use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
+use crate::recipes::queue::calls::claim_token::ClaimToken;
+use crate::recipes::queue::calls::taker::{AfterConflict, Taker};
 use crate::recipes::queue::held_item::HeldItem;
-use crate::recipes::queue::kind::QueueEntry;
-use crate::recipes::queue::name_cache::ListingId;
+use crate::recipes::queue::layout::curator_format;
+use crate::recipes::queue::layout::kind::QueueEntry;
+use crate::recipes::queue::reader::fetch::{ItemBatch, ItemNode};
+use crate::recipes::queue::reader::name_cache::ListingId;
 use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
-use crate::recipes::queue::taker::{AfterConflict, Taker};
 
 /// Acquires holds for one call, in one session.
-pub(super) struct HoldAcquirer<'a> {
+pub(crate) struct HoldAcquirer<'a> {
     /// The path of the locking queue.
-    pub(super) target: &'a Target,
-    pub(super) items: &'a ItemStore,
+    pub(crate) target: &'a Target,
+    pub(crate) items: &'a ItemStore,
     /// The parent of the holds.
-    pub(super) holds: &'a Target,
-    pub(super) session: &'a Session,
-    pub(super) call: &'a Call<'a>,
+    pub(crate) holds: &'a Target,
+    pub(crate) session: &'a Session,
+    pub(crate) call: &'a Call<'a>,
 }
 
 /// An item that nobody held when it was read.
@@ -117,7 +118,7 @@ enum BatchEnd {
 impl HoldAcquirer<'_> {
     /// Holds up to `max` of the first free items. Returns no items if none is ready. Stops at an
     /// item that cannot be read, and then fails unless it holds an earlier item.
-    pub(super) fn acquire(&self, taker: &mut Taker<'_>, max: usize) -> Result<Vec<HeldItem>> {
+    pub(crate) fn acquire(&self, taker: &mut Taker<'_>, max: usize) -> Result<Vec<HeldItem>> {
         let max = max.min(MAX_BATCH_LEN);
         let mut held = Vec::new();
         while held.len() < max {

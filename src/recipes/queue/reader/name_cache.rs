@@ -19,8 +19,8 @@ use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
-use crate::recipes::queue::contention::Contention;
-use crate::recipes::queue::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::reader::contention::Contention;
 use crate::session::event::WatchedEvent;
 
 /// The idle caches of a handle and its clones. Each running call has a cache to itself.
@@ -41,7 +41,7 @@ pub(crate) struct ListingId {
 
 impl NameCachePool {
     /// Returns the cache that was used last, or an empty cache.
-    pub(super) fn take(&self) -> NameCache {
+    pub(crate) fn take(&self) -> NameCache {
         let mut cache = self.idle.lock().pop().unwrap_or_default();
         let consumed = mem::take(&mut *self.consumed.lock());
         for (listing, entry) in consumed {
@@ -54,14 +54,14 @@ impl NameCachePool {
     }
 
     /// Records that a held item has left the queue, so that the next call does not read it.
-    pub(super) fn note_consumed(&self, listing: ListingId, entry: QueueEntry) {
+    pub(crate) fn note_consumed(&self, listing: ListingId, entry: QueueEntry) {
         let mut consumed = self.consumed.lock();
         if consumed.len() < MAX_CONSUMED_NAMES {
             consumed.push((listing, entry));
         }
     }
 
-    pub(super) fn put_back(&self, mut cache: NameCache) {
+    pub(crate) fn put_back(&self, mut cache: NameCache) {
         if !cache.is_worth_keeping() {
             cache.clear();
         }
@@ -84,13 +84,13 @@ impl fmt::Debug for NameCachePool {
 
 /// What one caller knows about a queue's items.
 #[derive(Default)]
-pub(super) struct NameCache {
-    pub(super) entries: BTreeSet<QueueEntry>,
+pub(crate) struct NameCache {
+    pub(crate) entries: BTreeSet<QueueEntry>,
     /// The names of the items that had a hold when the holds were listed.
-    pub(super) held_names: HashSet<String>,
+    pub(crate) held_names: HashSet<String>,
     /// The last stat of the queue's node.
-    pub(super) stat: Stat,
-    pub(super) contention: Contention,
+    pub(crate) stat: Stat,
+    pub(crate) contention: Contention,
     /// The connection on which the queue was listed. After a reconnect, the names are not trusted,
     /// because the servers may have been restored from a backup.
     listing_connection: Option<u64>,
@@ -110,7 +110,7 @@ pub(super) struct NameCache {
 
 impl NameCache {
     /// Replaces the names with a listing that was requested on `connection`.
-    pub(super) fn fill(
+    pub(crate) fn fill(
         &mut self,
         kind: QueueKind,
         names: &ChildNames,
@@ -144,7 +144,7 @@ impl NameCache {
     }
 
     /// Whether verifying the names is possible, and cheaper than listing them again.
-    pub(super) fn is_worth_keeping(&self) -> bool {
+    pub(crate) fn is_worth_keeping(&self) -> bool {
         // Each verification reads the data of the queue's node.
         let data_len = usize::try_from(self.stat.data_length).unwrap_or(0);
         let listing_len = self.entries.len() * self.entries.first().map_or(0, |it| it.name.len());
@@ -153,28 +153,28 @@ impl NameCache {
             && self.next_number < LAST_NUMBER
     }
 
-    pub(super) fn listing_id(&self) -> ListingId {
+    pub(crate) fn listing_id(&self) -> ListingId {
         ListingId { czxid: self.stat.czxid, connection: self.listing_connection }
     }
 
-    pub(super) fn was_listed_on(&self, connection: u64) -> bool {
+    pub(crate) fn was_listed_on(&self, connection: u64) -> bool {
         self.listing_connection == Some(connection)
     }
 
     /// Whether `stat` belongs to the listed node, is not older than the cache, and shows that the
     /// node still has sequence numbers.
-    pub(super) fn is_same_node(&self, stat: &Stat) -> bool {
+    pub(crate) fn is_same_node(&self, stat: &Stat) -> bool {
         let valid_counts = children_ever_created(&self.stat)..LAST_NUMBER;
         stat.czxid == self.stat.czxid && valid_counts.contains(&children_ever_created(stat))
     }
 
     /// Whether the cache knows all items that existed at the time of `stat`.
-    pub(super) fn is_complete(&self, stat: &Stat) -> bool {
+    pub(crate) fn is_complete(&self, stat: &Stat) -> bool {
         children_ever_created(stat) <= self.next_number
     }
 
     /// Returns the number of items at the time of `stat`, if all children are known to be items.
-    pub(super) fn count(&self, stat: &Stat) -> Option<usize> {
+    pub(crate) fn count(&self, stat: &Stat) -> Option<usize> {
         if !self.is_complete(stat) || self.foreign_child_count > 0 {
             return None;
         }
@@ -182,21 +182,21 @@ impl NameCache {
     }
 
     /// Records that, as of `stat`, the cache had every name that the call needed.
-    pub(super) fn note_verified(&mut self, stat: Stat) {
+    pub(crate) fn note_verified(&mut self, stat: Stat) {
         self.stat = stat;
         self.wants_watch = false;
     }
 
     /// Records that the cache lacks items, although all events up to `stat` were applied. If the
     /// cache has a watch, the watch has missed an item, and is removed.
-    pub(super) fn note_incomplete(&mut self, stat: &Stat) {
+    pub(crate) fn note_incomplete(&mut self, stat: &Stat) {
         self.wants_watch = self.would_events_be_cheap(stat);
         self.watch = None;
     }
 
     /// Estimates how many names at the front are stale, because other consumers have taken their
     /// items.
-    pub(super) fn stale_at_front(&self) -> usize {
+    pub(crate) fn stale_at_front(&self) -> usize {
         // The events of a watch remove stale names.
         if self.watch.is_some() {
             return 0;
@@ -205,7 +205,7 @@ impl NameCache {
     }
 
     /// Records that the first name's item exists. So all stale names are further back.
-    pub(super) fn note_first_exists(&mut self) {
+    pub(crate) fn note_first_exists(&mut self) {
         self.stale_behind_front = self.stale_names();
     }
 
@@ -219,33 +219,33 @@ impl NameCache {
 
 /// The persistent watch.
 impl NameCache {
-    pub(super) fn watch(&self) -> Option<&Watch> {
+    pub(crate) fn watch(&self) -> Option<&Watch> {
         self.watch.as_ref()
     }
 
     /// Whether the next listing should set the watch.
-    pub(super) fn wants_watch(&self) -> bool {
+    pub(crate) fn wants_watch(&self) -> bool {
         self.wants_watch
     }
 
-    pub(super) fn set_watch(&mut self, watch: Watch) {
+    pub(crate) fn set_watch(&mut self, watch: Watch) {
         watch.end_after_unread(self.max_unneeded_events());
         self.watch = Some(watch);
         self.unneeded_event_count = 0;
     }
 
-    pub(super) fn remove_watch(&mut self) {
+    pub(crate) fn remove_watch(&mut self) {
         self.watch = None;
     }
 
     /// Records that the watch was needed: it has reported a new child, or a call waits for it.
-    pub(super) fn note_watch_used(&mut self) {
+    pub(crate) fn note_watch_used(&mut self) {
         self.unneeded_event_count = 0;
     }
 
     /// Applies the events that have arrived for the queue at `queue_path`. Returns whether there
     /// were any.
-    pub(super) fn apply_events(&mut self, kind: QueueKind, queue_path: &str) -> bool {
+    pub(crate) fn apply_events(&mut self, kind: QueueKind, queue_path: &str) -> bool {
         let mut had_events = false;
         while let Some(watch) = &self.watch {
             match watch.try_recv() {

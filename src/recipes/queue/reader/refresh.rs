@@ -19,7 +19,7 @@ use crate::session::features::ServerFeature;
 impl QueueReader<'_> {
     /// Lists the items and the holds, in one round trip. Sets the persistent watch first, if its
     /// events would have been cheaper than this listing.
-    pub(super) fn list(&mut self) -> Result<()> {
+    pub(crate) fn list(&mut self) -> Result<()> {
         if self.cache.wants_watch() && self.cache.was_listed_on(self.connection()) {
             self.ensure_persistent_watch()?;
         }
@@ -44,13 +44,13 @@ impl QueueReader<'_> {
     }
 
     /// Replaces the cached names with a listing that was requested on `connection`.
-    pub(super) fn fill_cache(&mut self, names: &ChildNames, stat: Stat, connection: u64) {
+    pub(crate) fn fill_cache(&mut self, names: &ChildNames, stat: Stat, connection: u64) {
         self.cache.fill(self.store.kind, names, stat, connection);
         self.cache_state = CacheState::JustListed;
     }
 
     /// Like [`add_held`](Self::add_held), but forgets the holds that were seen earlier.
-    pub(super) fn replace_held(&mut self, held: Option<ChildNames>) -> Result<()> {
+    pub(crate) fn replace_held(&mut self, held: Option<ChildNames>) -> Result<()> {
         if self.holds.is_some() {
             self.cache.held_names.clear();
         }
@@ -58,7 +58,7 @@ impl QueueReader<'_> {
     }
 
     /// Records a listing of the holds. `held` is `None` if the parent of the holds is missing.
-    pub(super) fn add_held(&mut self, held: Option<ChildNames>) -> Result<()> {
+    pub(crate) fn add_held(&mut self, held: Option<ChildNames>) -> Result<()> {
         let Some(holds) = self.holds else { return Ok(()) };
         if let Some(held) = held {
             self.cache.held_names.extend(held.iter().map(str::to_owned));
@@ -71,7 +71,7 @@ impl QueueReader<'_> {
 
     /// Sets the persistent watch that reports new items, if the queue is long and the servers
     /// support it. Returns whether the cache has that watch now.
-    pub(super) fn ensure_persistent_watch(&mut self) -> Result<bool> {
+    pub(crate) fn ensure_persistent_watch(&mut self) -> Result<bool> {
         if self.cache.watch().is_some() {
             return Ok(true);
         }
@@ -101,7 +101,7 @@ impl QueueReader<'_> {
 
     /// Applies the watch's events. Returns whether the cache then has all items that were put up to
     /// the time of `stat`.
-    pub(super) fn try_complete_cache(&mut self, stat: &Stat) -> bool {
+    pub(crate) fn try_complete_cache(&mut self, stat: &Stat) -> bool {
         self.apply_events();
         let is_complete = self.cache.is_same_node(stat) && self.cache.is_complete(stat);
         if !is_complete {
@@ -111,13 +111,13 @@ impl QueueReader<'_> {
     }
 
     /// Applies the events of the persistent watch to the cache. Returns whether there were any.
-    pub(super) fn apply_events(&mut self) -> bool {
+    pub(crate) fn apply_events(&mut self) -> bool {
         self.cache.apply_events(self.store.kind, &self.store.target.path)
     }
 }
 
 /// Converts the error `NoNode` to `None`.
-pub(super) fn none_if_missing<T>(reply: Result<T>) -> Result<Option<T>> {
+pub(crate) fn none_if_missing<T>(reply: Result<T>) -> Result<Option<T>> {
     match reply {
         Err(error) if error.is_no_node() => Ok(None),
         reply => reply.map(Some),

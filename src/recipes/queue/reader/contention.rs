@@ -7,7 +7,7 @@
 //!
 //! That holds only for a near server. Across a network, all consumers together would get one item
 //! per round trip. So there a consumer reads further ahead, and in a locking queue it tries several
-//! items in one round trip; see [`claim_token`](super::claim_token).
+//! items in one round trip; see [`claim_token`](crate::recipes::queue::calls::claim_token).
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use crate::backoff::Backoff;
 
 /// A consumer's backoff and read-ahead, which follow from its recent conflicts.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Contention {
+pub(crate) struct Contention {
     /// The last backoff. It shrinks with each item that the consumer gets.
     backoff: Duration,
     /// Whether the last attempt had a conflict that caused no backoff.
@@ -33,51 +33,51 @@ pub(super) struct Contention {
 impl Contention {
     /// Records that a call begins. A consumer that has been idle for longer than its backoff starts
     /// without one.
-    pub(super) fn begin_call(&mut self) {
+    pub(crate) fn begin_call(&mut self) {
         let idle_time = self.last_success.take().map(|at| at.elapsed());
         if idle_time.is_none_or(|idle| idle > self.backoff) {
             self.reset_backoff();
         }
     }
 
-    pub(super) fn reset_backoff(&mut self) {
+    pub(crate) fn reset_backoff(&mut self) {
         self.backoff = Duration::ZERO;
         self.has_conflicted = false;
     }
 
-    pub(super) fn read_ahead(&self) -> usize {
+    pub(crate) fn read_ahead(&self) -> usize {
         if self.has_large_items { 0 } else { self.read_ahead }
     }
 
-    pub(super) fn has_large_items(&self) -> bool {
+    pub(crate) fn has_large_items(&self) -> bool {
         self.has_large_items
     }
 
     /// Whether reading `count` items that may not be needed is cheaper than another round trip.
-    pub(super) fn are_extra_reads_cheap(&self, count: usize) -> bool {
+    pub(crate) fn are_extra_reads_cheap(&self, count: usize) -> bool {
         !self.has_large_items && count <= MAX_EXTRA_READS
     }
 
     /// Records a read that has found items. The largest had `largest_len` bytes.
-    pub(super) fn note_items_found(&mut self, largest_len: usize) {
+    pub(crate) fn note_items_found(&mut self, largest_len: usize) {
         self.has_large_items = largest_len > MAX_READ_AHEAD_BYTES;
         self.read_ahead = self.read_ahead.saturating_sub(1);
     }
 
     /// Records that a read has found none of its items.
-    pub(super) fn note_all_missing(&mut self) {
+    pub(crate) fn note_all_missing(&mut self) {
         self.read_ahead = if self.is_far() { FAR_READ_AHEAD } else { READ_AHEAD };
     }
 
     /// Records how long an attempt to get items took. Long attempts raise the estimate only slowly,
     /// because they may come from a busy server, which further requests would only slow down.
-    pub(super) fn note_attempt(&mut self, time: Duration) {
+    pub(crate) fn note_attempt(&mut self, time: Duration) {
         let aged = self.shortest_attempt.map_or(time, |last| last + last / ESTIMATE_GROWTH);
         self.shortest_attempt = Some(aged.min(time));
     }
 
     /// Returns how many items to try in one round trip, in order to hold one of them.
-    pub(super) fn items_per_attempt(&self) -> usize {
+    pub(crate) fn items_per_attempt(&self) -> usize {
         if self.is_far() { 1 + self.extra_tries } else { 1 }
     }
 
@@ -86,13 +86,13 @@ impl Contention {
     }
 
     /// Records that the first item that the consumer has tried was gone.
-    pub(super) fn note_overtaken(&mut self) {
+    pub(crate) fn note_overtaken(&mut self) {
         self.note_all_missing();
         self.extra_tries = MAX_EXTRA_TRIES;
     }
 
     /// Records that the consumer has got an item.
-    pub(super) fn note_success(&mut self) {
+    pub(crate) fn note_success(&mut self) {
         self.backoff -= self.backoff / BACKOFF_DECAY;
         self.has_conflicted = false;
         self.extra_tries = self.extra_tries.saturating_sub(1);
@@ -101,7 +101,7 @@ impl Contention {
 
     /// Records that another consumer was faster, in an attempt that lasted `attempt_time`. Returns
     /// the backoff, or `None` if the next attempt may follow at once.
-    pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Option<Duration> {
+    pub(crate) fn note_conflict(&mut self, attempt_time: Duration) -> Option<Duration> {
         self.note_overtaken();
         if !self.has_conflicted {
             self.has_conflicted = true;

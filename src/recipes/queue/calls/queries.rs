@@ -8,10 +8,10 @@ use crate::error::{Error, Result};
 use crate::recipes::common::clock;
 use crate::recipes::common::race::NO_OTHER_CONSUMERS;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::directory::directory_write_if_exhausted;
-use crate::recipes::queue::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::calls::removal::{NodeRemoval, OPS_WITH_HOLD, RemovalOutcome};
+use crate::recipes::queue::layout::directory::directory_write_if_exhausted;
+use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind};
 use crate::recipes::queue::reader::{Consistency, ItemFilter, QueueReader};
-use crate::recipes::queue::removal::{NodeRemoval, OPS_WITH_HOLD, RemovalOutcome};
 use crate::recipes::queue::store::ItemStore;
 
 impl ItemStore {

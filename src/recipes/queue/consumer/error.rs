@@ -4,6 +4,8 @@ use std::error::Error as StdError;
 use std::fmt;
 
 use crate::error::Error;
+#[cfg(doc)]
+use crate::recipes::queue::Queue;
 
 /// What happens to a held item if the handler fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -12,16 +14,17 @@ pub enum ErrorMode {
     /// The item is removed nevertheless.
     Delete,
     /// The item goes to the end of the queue, or of its priority, under a new name; see
-    /// [`HeldItem::requeue`](super::HeldItem::requeue). This is the default, as in Curator.
+    /// [`HeldItem::requeue`](crate::recipes::queue::HeldItem::requeue). This is the default, as in
+    /// Curator.
     ///
-    /// In a [delay queue](super::QueueKind::Delay), it goes behind the items that are due: its new
-    /// due time is the time of the failure. If the item fails again, the
-    /// consumer [skips it for a while](super::Consumer#what-it-promises).
+    /// In a [delay queue](crate::recipes::queue::QueueKind::Delay), it goes behind the items that
+    /// are due: its new due time is the time of the failure. If the item fails again, the consumer
+    /// [skips it for a while](crate::recipes::queue::Consumer#what-it-promises).
     #[default]
     Requeue,
 }
 
-/// An error that a [`Consumer`](super::Consumer) reports.
+/// An error that a [`Consumer`](crate::recipes::queue::Consumer) reports.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ConsumerError {
@@ -39,7 +42,7 @@ pub enum ConsumerError {
     #[non_exhaustive]
     Queue {
         /// The cause. Where [`applied`](Error::applied) is [`Unknown`](crate::Applied::Unknown),
-        /// items may have been taken out of a [`Queue`](super::Queue), and are lost then.
+        /// items may have been taken out of a [`Queue`], and are lost then.
         source: Error,
     },
     /// The handler has returned, but the item could not be removed or requeued. A consumer will get

@@ -5,38 +5,38 @@ use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::error::{Error, Result};
 use crate::proto::stat::Stat;
-use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::layout::kind::QueueEntry;
+use crate::recipes::queue::reader::refresh::none_if_missing;
 use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
-use crate::recipes::queue::refresh::none_if_missing;
 
 /// Item nodes that were read together, and what a transaction needs to remove or hold them.
-pub(super) struct ItemBatch {
+pub(crate) struct ItemBatch {
     /// The session that has read the nodes, and that must send the transaction. By the time of the
     /// next session, the queue may have been deleted and filled with other items of the same names.
-    pub(super) session: Session,
+    pub(crate) session: Session,
     /// The operation that makes the transaction fail if the queue's node was replaced; see
-    /// [`directory`](super::directory).
-    pub(super) directory_check: Transaction<'static>,
+    /// [`directory`](crate::recipes::queue::layout::directory).
+    pub(crate) directory_check: Transaction<'static>,
     /// The nodes, in the order in which they are served.
-    pub(super) nodes: Vec<ItemNode>,
+    pub(crate) nodes: Vec<ItemNode>,
 }
 
 /// A node that existed when it was read.
-pub(super) struct ItemNode {
-    pub(super) entry: QueueEntry,
+pub(crate) struct ItemNode {
+    pub(crate) entry: QueueEntry,
     /// The node's data and stat, or the reason why this client cannot read them.
-    pub(super) content: Result<(Vec<u8>, Stat)>,
+    pub(crate) content: Result<(Vec<u8>, Stat)>,
 }
 
 /// The outcome of [`QueueReader::fetch`].
-pub(super) enum Fetch {
+pub(crate) enum Fetch {
     Items(ItemBatch),
     /// The connection was lost, or the server has refused a request temporarily.
     Interrupted,
 }
 
 /// The outcome of [`QueueReader::fetch_with_stat`].
-pub(super) enum FetchWithStat {
+pub(crate) enum FetchWithStat {
     /// `stat` is the stat of the queue's node, and is at least as new as the items.
     Items { batch: ItemBatch, stat: Stat },
     /// The queue's node is missing, unreadable or replaced, or its numbers have run out.
@@ -50,7 +50,7 @@ impl QueueReader<'_> {
     ///
     /// The listing stays valid even if the client has reconnected since. Otherwise frequent
     /// reconnects could keep the call from ever ending.
-    pub(super) fn fetch(&mut self, window: Vec<QueueEntry>) -> Result<Fetch> {
+    pub(crate) fn fetch(&mut self, window: Vec<QueueEntry>) -> Result<Fetch> {
         self.read_window(window).or_else(|error| {
             self.check_retryable(error)?;
             Ok(Fetch::Interrupted)
@@ -59,7 +59,7 @@ impl QueueReader<'_> {
 
     /// Reads a window whose names were cached earlier. The same round trip lists the holds, and
     /// reads the stat that shows whether the cache lacks any items.
-    pub(super) fn fetch_with_stat(
+    pub(crate) fn fetch_with_stat(
         &mut self,
         filter: ItemFilter<'_>,
         window: Vec<QueueEntry>,
@@ -71,7 +71,7 @@ impl QueueReader<'_> {
     }
 
     /// Removes the names of `window` from the cache whose items are gone. Reads no data.
-    pub(super) fn remove_stale_names(&mut self, window: Vec<QueueEntry>) -> Result<()> {
+    pub(crate) fn remove_stale_names(&mut self, window: Vec<QueueEntry>) -> Result<()> {
         let Self { store, client, call, .. } = *self;
         // The client merges `getChildren` requests, unlike `exists`.
         let reads =

@@ -1,13 +1,17 @@
-//! The state of one call that reads a queue.
-//!
-//! The reader's methods are in four files. Each file uses only this file and the files above it.
+//! Finds the first items of a queue. It waits only for the server's replies.
 //!
 //! | question | file |
 //! |---|---|
-//! | how does the name cache learn of new items? | [`refresh`](super::refresh) |
-//! | how are items read, in one round trip? | [`fetch`](super::fetch) |
-//! | which items are the first? | [`search`](super::search) |
-//! | how does a call wait for an item, or for room? | [`wait`](super::wait) |
+//! | what does a handle remember between calls? | [`name_cache`], [`contention`] |
+//! | how does the name cache learn of new items? | [`refresh`] |
+//! | how are items read, in one round trip? | [`fetch`] |
+//! | which items are the first? | [`search`] |
+
+mod contention;
+pub(crate) mod fetch;
+pub(crate) mod name_cache;
+mod refresh;
+pub(crate) mod search;
 
 use std::mem;
 
@@ -18,8 +22,8 @@ use crate::error::Result;
 use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::kind::{QueueEntry, QueueKind};
-use crate::recipes::queue::name_cache::NameCache;
+use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind};
+use crate::recipes::queue::reader::name_cache::NameCache;
 use crate::recipes::queue::store::ItemStore;
 
 /// One call's access to a queue. The reader borrows a name cache from the handle's pool, and
@@ -55,7 +59,7 @@ pub(crate) struct QueueReader<'a> {
 /// | a search uses the listing, or checks the cache against a stat | `Verified` |
 /// | a search finds no item, but has skipped holds that may have been released | `Unverified` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CacheState {
+pub(crate) enum CacheState {
     /// The names are older than the call, or than its last wait.
     Unverified,
     /// A stat or a listing of this call has shown that the cache has the first items.
@@ -66,7 +70,7 @@ pub(super) enum CacheState {
 
 /// Whether a call must see everything that happened before it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Consistency {
+pub(crate) enum Consistency {
     /// The first read on each connection follows a `sync`.
     Synced,
     /// The call accepts the state of a server that lags.
@@ -75,7 +79,7 @@ pub(super) enum Consistency {
 
 /// Which items a call looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ItemFilter<'a> {
+pub(crate) enum ItemFilter<'a> {
     /// Items that can be taken now: they are due, and neither held nor skipped.
     Ready,
     /// Items that are neither held nor skipped, even if they are not due yet.

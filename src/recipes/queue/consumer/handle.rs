@@ -1,5 +1,5 @@
 //! `Consumer` and its options. Its threads run the loop of
-//! [`consumer_thread`](super::consumer_thread).
+//! [`thread`](super::thread).
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -14,19 +14,21 @@ use crate::io::logging::client_log;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::{Worker, WorkerContext};
-use crate::recipes::queue::consumer_error::{ConsumerError, ErrorMode};
-use crate::recipes::queue::consumer_thread::{ConsumerPool, ConsumerThread, HandlerFn, OnErrorFn};
-use crate::recipes::queue::dispatch::Dispatcher;
+use crate::recipes::queue::consumer::dispatch::Dispatcher;
+use crate::recipes::queue::consumer::error::{ConsumerError, ErrorMode};
+use crate::recipes::queue::consumer::item_source::ItemSource;
+use crate::recipes::queue::consumer::retries::Retries;
+use crate::recipes::queue::consumer::thread::{ConsumerPool, ConsumerThread, HandlerFn, OnErrorFn};
 use crate::recipes::queue::held_item::HeldItem;
-use crate::recipes::queue::item_source::ItemSource;
-use crate::recipes::queue::retries::Retries;
+#[cfg(doc)]
+use crate::recipes::queue::{LockingQueue, Queue};
 
 /// A thread that calls a handler with each item of a queue, one after the other, or a pool of such
 /// threads.
 ///
-/// Create one with [`LockingQueue::consumer`](super::LockingQueue::consumer) or
-/// [`Queue::consumer`](super::Queue::consumer), and a pool with their
-/// [`consumer_pool`](super::LockingQueue::consumer_pool).
+/// Create one with [`LockingQueue::consumer`] or
+/// [`Queue::consumer`], and a pool with their
+/// [`consumer_pool`](LockingQueue::consumer_pool).
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -49,10 +51,10 @@ use crate::recipes::queue::retries::Retries;
 /// ```
 ///
 /// # What it promises
-/// * With a [`LockingQueue`](super::LockingQueue), an item is removed after the handler has
+/// * With a [`LockingQueue`], an item is removed after the handler has
 ///   returned. If this process dies before that, another consumer gets the item. If the handler
 ///   fails or panics, [`ErrorMode`] decides what happens to the item.
-/// * With a [`Queue`](super::Queue), an item is removed before the handler is called. It is
+/// * With a [`Queue`], an item is removed before the handler is called. It is
 ///   processed at most once, and is lost if the handler fails.
 /// * The consumer survives lost connections and expired sessions, and runs until it or the client
 ///   is closed. It reports errors to [`on_error`](ConsumerBuilder::on_error), and retries with a
@@ -84,7 +86,7 @@ use crate::recipes::queue::retries::Retries;
 /// # Removing an item that keeps failing
 /// To remove an unreadable item, delete the node that [`ConsumerError::Queue`] names. To remove an
 /// item whose handler fails, return `Ok` for it, or use [`ErrorMode::Delete`]. To limit the
-/// attempts, see [dead letters](super#retries-and-dead-letters).
+/// attempts, see [dead letters](crate::recipes::queue#retries-and-dead-letters).
 ///
 /// # Coming from Curator
 /// This is Curator's `QueueConsumer`. To process several items at a time, start a pool instead
@@ -93,9 +95,9 @@ use crate::recipes::queue::retries::Retries;
 /// `stateChanged`, see [`Client::subscribe`](crate::Client::subscribe).
 ///
 /// # Cost
-/// An item of a [`LockingQueue`](super::LockingQueue) costs four round trips, and an item of a
-/// [`Queue`](super::Queue) costs three. A [long queue](super#long-queues) saves one of them, and a
-/// [`batch`](ConsumerBuilder::batch) saves more. An empty queue is listed again every 20 s.
+/// An item of a [`LockingQueue`] costs four round trips, and an item of a
+/// [`Queue`] costs three. A [long queue](crate::recipes::queue#long-queues) saves one of them, and
+/// a [`batch`](ConsumerBuilder::batch) saves more. An empty queue is listed again every 20 s.
 #[doc(alias = "QueueConsumer")]
 #[must_use = "dropping the consumer ends it"]
 pub struct Consumer {
@@ -158,8 +160,8 @@ impl<I: 'static> ConsumerBuilder<I> {
     ///
     /// A larger batch costs fewer round trips, but no other consumer can get these items in the
     /// meantime. If the process dies, the unfinished items of a
-    /// [`LockingQueue`](super::LockingQueue) return to the queue, and the unfinished items of a
-    /// [`Queue`](super::Queue) are lost. (When you close the consumer of a [`Queue`](super::Queue),
+    /// [`LockingQueue`] return to the queue, and the unfinished items of a
+    /// [`Queue`] are lost. (When you close the consumer of a [`Queue`],
     /// it finishes its batch first.)
     pub fn batch(mut self, most: usize) -> Self {
         self.batch = most.max(1);

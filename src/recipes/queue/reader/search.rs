@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 
 use crate::error::Result;
 use crate::proto::stat::Stat;
-use crate::recipes::queue::fetch::{Fetch, FetchWithStat, ItemBatch};
-use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::layout::kind::QueueEntry;
+use crate::recipes::queue::reader::fetch::{Fetch, FetchWithStat, ItemBatch};
 use crate::recipes::queue::reader::{CacheState, ItemFilter, QueueReader};
 use crate::recipes::queue::store::MAX_BATCH_LEN;
 
 /// The outcome of a search for the first items.
-pub(super) enum SearchOutcome {
+pub(crate) enum SearchOutcome {
     /// The first matching items, without gaps. The batch has at least one node, and may have more
     /// nodes than the caller has asked for.
     Found(ItemBatch),
@@ -45,7 +45,7 @@ enum RoundOutcome {
 
 impl QueueReader<'_> {
     /// Reads the first `max` items that are ready, for a consumer that then tries to take them.
-    pub(super) fn find_ready(&mut self, max: usize) -> Result<SearchOutcome> {
+    pub(crate) fn find_ready(&mut self, max: usize) -> Result<SearchOutcome> {
         if self.cache_state != CacheState::JustListed {
             return self.search(ItemFilter::Ready, max);
         }
@@ -67,7 +67,7 @@ impl QueueReader<'_> {
     }
 
     /// Returns the entry of the first matching item.
-    pub(super) fn first_entry(&mut self, filter: ItemFilter<'_>) -> Result<Option<QueueEntry>> {
+    pub(crate) fn first_entry(&mut self, filter: ItemFilter<'_>) -> Result<Option<QueueEntry>> {
         match self.search(filter, 1)? {
             SearchOutcome::Found(batch) => {
                 Ok(batch.nodes.into_iter().next().map(|node| node.entry))
@@ -81,7 +81,7 @@ impl QueueReader<'_> {
     }
 
     /// Returns the entries of all matching items.
-    pub(super) fn all_entries(&mut self, filter: ItemFilter<'_>) -> Result<Vec<QueueEntry>> {
+    pub(crate) fn all_entries(&mut self, filter: ItemFilter<'_>) -> Result<Vec<QueueEntry>> {
         // A search also reads the items' data, which the caller does not need.
         if self.cache.contention.are_extra_reads_cheap(self.matching(filter).count()) {
             match self.search(filter, usize::MAX)? {

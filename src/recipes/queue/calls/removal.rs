@@ -10,7 +10,7 @@ use crate::error::{Applied, Error, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::renewal::renew_if_due;
+use crate::recipes::queue::layout::renewal::renew_if_due;
 use crate::recipes::queue::store::ItemStore;
 
 /// The removal of all or some of the items in one node.

@@ -9,11 +9,11 @@ use crate::deadline::Deadline;
 use crate::error::Result;
 use crate::recipes::common::race::{Competitor, NO_OTHER_CONSUMERS, Waited};
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::directory::has_other_writers;
-use crate::recipes::queue::fetch::ItemBatch;
-use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::layout::directory::has_other_writers;
+use crate::recipes::queue::layout::kind::QueueEntry;
+use crate::recipes::queue::reader::fetch::ItemBatch;
+use crate::recipes::queue::reader::search::SearchOutcome;
 use crate::recipes::queue::reader::{ItemFilter, QueueReader};
-use crate::recipes::queue::search::SearchOutcome;
 use crate::recipes::queue::store::ItemStore;
 
 /// Decides which items a call leaves in the queue for now.
@@ -28,15 +28,15 @@ pub(crate) trait SkipPolicy {
     fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize);
 }
 
-pub(super) struct Taker<'a> {
-    pub(super) reader: QueueReader<'a>,
+pub(crate) struct Taker<'a> {
+    pub(crate) reader: QueueReader<'a>,
     competitor: Competitor<'a>,
     policy: Option<&'a dyn SkipPolicy>,
 }
 
 /// What a consumer does after another consumer has taken its item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AfterConflict {
+pub(crate) enum AfterConflict {
     /// Try the next item that was already read.
     TryNextItem,
     /// Read the queue again, because the consumer has backed off.
@@ -44,7 +44,7 @@ pub(super) enum AfterConflict {
 }
 
 impl<'a> Taker<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         store: &'a ItemStore,
         holds: Option<&'a Target>,
         policy: Option<&'a dyn SkipPolicy>,
@@ -61,7 +61,7 @@ impl<'a> Taker<'a> {
     }
 
     /// Reads the first `max` items that are ready. Returns `None` only if there is none.
-    pub(super) fn read_ready(&mut self, max: usize) -> Result<Option<ItemBatch>> {
+    pub(crate) fn read_ready(&mut self, max: usize) -> Result<Option<ItemBatch>> {
         loop {
             self.plan(max);
             match self.reader.find_ready(max)? {
@@ -84,7 +84,7 @@ impl<'a> Taker<'a> {
 
     /// Continues after [`read_ready`](Self::read_ready) has found no item. The caller must then
     /// read again.
-    pub(super) fn wait_for_item(&mut self) -> Result<()> {
+    pub(crate) fn wait_for_item(&mut self) -> Result<()> {
         self.reader.cache.contention.reset_backoff();
         self.reader.call.set_awaited(None);
         let end = self.plan(1);
@@ -95,7 +95,7 @@ impl<'a> Taker<'a> {
 
     /// Records that another consumer was faster, and backs off if that has happened twice in a row.
     /// `attempt_time` is the duration of the failed attempt.
-    pub(super) fn note_conflict(&mut self, attempt_time: Duration) -> Result<AfterConflict> {
+    pub(crate) fn note_conflict(&mut self, attempt_time: Duration) -> Result<AfterConflict> {
         let reader = &mut self.reader;
         let backoff = reader.cache.contention.note_conflict(attempt_time);
         self.competitor.note_conflict()?;

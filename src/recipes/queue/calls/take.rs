@@ -14,13 +14,13 @@ use std::time::Instant;
 use crate::client::call::Call;
 use crate::deadline::Deadline;
 use crate::error::{Applied, At, Error, RecipeError, Result};
-use crate::recipes::queue::curator_format;
-use crate::recipes::queue::fetch::{ItemBatch, ItemNode};
+use crate::recipes::queue::calls::removal::{NodeRemoval, RemovalOutcome};
+use crate::recipes::queue::calls::taker::{AfterConflict, SkipPolicy, Taker};
 use crate::recipes::queue::item::Item;
+use crate::recipes::queue::layout::curator_format;
 use crate::recipes::queue::reader::Consistency;
-use crate::recipes::queue::removal::{NodeRemoval, RemovalOutcome};
+use crate::recipes::queue::reader::fetch::{ItemBatch, ItemNode};
 use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
-use crate::recipes::queue::taker::{AfterConflict, SkipPolicy, Taker};
 
 /// What a consumer does if no item is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use crate::path;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::layout::kind::QueueEntry;
 
 /// What a handle and its clones know about the directory.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! What a [consumer](super::consumer) needs from its queue, and how a plain queue provides that.
+//! What a [consumer](super::handle) needs from its queue, and how a plain queue provides that.
 
 use std::sync::Arc;
 
@@ -6,12 +6,12 @@ use crate::client::call::Call;
 use crate::error::Result;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
-use crate::recipes::queue::consumer_error::ErrorMode;
+use crate::recipes::queue::calls::take::WhenEmpty;
+use crate::recipes::queue::calls::taker::SkipPolicy;
+use crate::recipes::queue::consumer::error::ErrorMode;
+use crate::recipes::queue::consumer::retries::ItemKey;
 use crate::recipes::queue::item::Item;
-use crate::recipes::queue::retries::ItemKey;
 use crate::recipes::queue::store::ItemStore;
-use crate::recipes::queue::take::WhenEmpty;
-use crate::recipes::queue::taker::SkipPolicy;
 
 /// The queue from which a consumer gets its items.
 pub(crate) trait ItemSource<I>: Send + Sync {

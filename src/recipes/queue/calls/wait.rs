@@ -2,8 +2,8 @@
 //!
 //! A call in a short queue waits on a one-shot watch of the children. Setting such a watch lists
 //! the queue. So a call in a long queue waits on the persistent watch of its
-//! [name cache](super::name_cache) instead. That happens if the queue is full, or if all its items
-//! are held or not due yet.
+//! [name cache](crate::recipes::queue::reader::name_cache) instead. That happens if the queue is
+//! full, or if all its items are held or not due yet.
 
 use std::time::Duration;
 

@@ -26,10 +26,10 @@ use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::race::{NO_OTHER_WRITERS, Waited};
 use crate::recipes::common::target::Target;
+use crate::recipes::queue::calls::wait::RoomCheck;
 use crate::recipes::queue::item::Item;
 use crate::recipes::queue::reader::{Consistency, QueueReader};
 use crate::recipes::queue::store::ItemStore;
-use crate::recipes::queue::wait::RoomCheck;
 
 /// What a put does if a bounded queue is full.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,8 @@ impl ItemStore {
         self.put_items(items, WhenNoRoom::Return)
     }
 
-    /// Returns the operation that puts `item`. Creates the queue's node, which a transaction cannot.
+    /// Returns the operation that puts `item`. Creates the queue's node, which a transaction
+    /// cannot.
     pub(crate) fn put_op(&self, item: &Item) -> Result<op::Create<'static>> {
         let Target { client, path, .. } = &self.target;
         let invalid = |why| Error::invalid("put_op", path, why);
@@ -235,7 +236,7 @@ impl ItemStore {
 }
 
 /// Converts `NodeExists` to `SequenceExhausted`. A sequential name is in use only if the numbers
-/// have run out: see [`renewal`](super::renewal).
+/// have run out: see [`renewal`](crate::recipes::queue::layout::renewal).
 fn explain_exhaustion(error: Error, call: &Call<'_>) -> Error {
     match error.code() {
         Some(Code::NodeExists) => call.error(RecipeError::SequenceExhausted),

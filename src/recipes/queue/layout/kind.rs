@@ -19,8 +19,8 @@ use std::time::Duration;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::clock;
-use crate::recipes::queue::curator_format;
 use crate::recipes::queue::item::Item;
+use crate::recipes::queue::layout::curator_format;
 
 /// The kind of a queue: what its items can have, and how their nodes are named.
 ///
@@ -213,7 +213,7 @@ impl QueueEntry {
     }
 }
 
-pub(super) fn due_prefix(ms: i64) -> String {
+pub(crate) fn due_prefix(ms: i64) -> String {
     format!("queue-|{ms:08X}|")
 }
 

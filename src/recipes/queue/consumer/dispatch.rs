@@ -1,4 +1,4 @@
-//! Shares the items of one [consumer](super::consumer) among its threads. This sends no requests.
+//! Shares the items of one [consumer](super::handle) among its threads. This sends no requests.
 //!
 //! One idle thread at a time is the *fetcher*. It asks the queue for the items of all idle threads
 //! at once, and passes them on. So the threads use one name cache, and do not race each other.

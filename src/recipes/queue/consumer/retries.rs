@@ -13,7 +13,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
 use crate::recipes::common::worker::FAILURE_BACKOFF;
-use crate::recipes::queue::kind::QueueEntry;
+use crate::recipes::queue::layout::kind::QueueEntry;
 
 /// Identifies an item under all its names. Items with the same content and id have the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
