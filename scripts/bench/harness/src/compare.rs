@@ -3,6 +3,8 @@
 
 mod backlog;
 mod driver;
+mod ensemble;
+pub mod failover;
 mod idle;
 mod load;
 mod once;

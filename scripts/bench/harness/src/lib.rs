@@ -3,6 +3,7 @@
 
 pub mod checks;
 pub mod cue;
+pub mod failover;
 pub mod latency;
 pub mod measure;
 pub mod nodes;

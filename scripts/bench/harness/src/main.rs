@@ -11,6 +11,7 @@ use zk_bench::{Job, Result, null_server, ours, proxy, raw};
 
 const USAGE: &str = "\
 zk-bench compare [OPTION VALUE]...      measures and reports: see scripts/bench/run
+zk-bench failover [OPTION VALUE]...     the same for the table of failing servers
 zk-bench report FILE.tsv                writes the report of a run again
 zk-bench null-server                    answers at once; prints its address
 zk-bench proxy HOST:PORT                cuts its connections at each line of input
@@ -27,6 +28,7 @@ WORK    sync-get | sync-set | sync-list: N threads, each waits for its answer
         add: N threads add to one counter (real server)
         take | hold: N sessions empty a Queue, or a LockingQueue, that `zk-bench compare` fills
         pool-MS: as hold, but each item takes MS milliseconds
+        failover | failover-holding: N sessions keep writing, see src/failover.rs
         growth-FAMILY: once, a job of size N, see src/ours/families.rs (real server)
         pipe-mix-N: pipe-get, where every Nth request is a set
         connect | inflight | watched | rearm | make | get-many | walk | delete | cache | members |
@@ -41,6 +43,7 @@ fn main() -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     zk_bench::exit(match args.as_slice() {
         ["compare", options @ ..] => compare::run(options),
+        ["failover", options @ ..] => compare::failover::run(options),
         ["report", file] => report::write(Path::new(file)),
         ["null-server"] => null_server::run(),
         ["proxy", target] => proxy::run(target),

@@ -1,5 +1,6 @@
 //! This crate's client, measured through its public API.
 
+mod failover;
 pub mod families;
 mod once;
 mod recipes;
@@ -25,6 +26,9 @@ pub use once::{change, grow, prepare};
 pub fn run(job: &Job) -> Result<()> {
     if job.work.starts_with("growth-") {
         return families::run(job);
+    }
+    if job.work.starts_with("failover") {
+        return failover::run(job);
     }
     let zk = connect(job)?;
     let Some(figures) = rate(job, &zk, false)? else { return once::run(job, &zk) };

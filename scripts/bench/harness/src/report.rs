@@ -72,14 +72,14 @@ fn save_results(run: &Run, directory: &Path) -> Result<()> {
     save(&directory.join("RESULTS.svg"), &plot::draw(run))
 }
 
-fn save(file: &Path, text: &str) -> Result<()> {
+pub fn save(file: &Path, text: &str) -> Result<()> {
     fs::write(file, text)?;
     eprintln!("wrote {}", file.display());
     Ok(())
 }
 
 /// Returns a table in Markdown, with all columns but the first aligned to the right.
-fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+pub fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let lines: String = rows.into_iter().map(|row| format!("| {} |\n", row.join(" | "))).collect();
     format!("| {} |\n|---|{}\n{lines}", head.join(" | "), "--:|".repeat(head.len() - 1))
 }

@@ -17,6 +17,7 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.stream.Stream;
 import org.apache.zookeeper.AsyncCallback;
 import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.Watcher.Event.EventType;
@@ -416,7 +417,36 @@ public class Driver {
         serve(args, Driver::job);
     }
 
+    /** One writer of the work "failover"; see src/failover.rs. */
+    static void keepWriting(int writer) {
+        try {
+            while (true) {
+                ZooKeeper session = new ZooKeeper(address, size * 1000, event -> {});
+                while (session.getState().isAlive()) {
+                    try {
+                        session.setData("/zk-bench-failover", new byte[] {'x'}, -1);
+                        say("wrote " + writer + " " + session.getSessionId());
+                    } catch (KeeperException.ConnectionLossException
+                            | KeeperException.SessionMovedException
+                            | KeeperException.SessionExpiredException error) {
+                        // The pause goes on.
+                    }
+                    Thread.sleep(50);
+                }
+            }
+        } catch (Exception error) {
+            fail(error);
+        }
+    }
+
     static void job() throws Exception {
+        if (work.equals("failover")) {
+            for (int i = 0; i < n; i++) {
+                int writer = i;
+                new Thread(() -> keepWriting(writer)).start();
+            }
+            waitEnd();
+        }
         CountDownLatch connected = new CountDownLatch(1);
         zk = new ZooKeeper(address, 30000, event -> {
             if (event.getState() != KeeperState.SyncConnected) return;

@@ -12,9 +12,11 @@ import sys
 import threading
 import time
 from collections import deque
+from contextlib import suppress
 from itertools import count, cycle
 
 from kazoo.client import KazooClient, KazooState
+from kazoo.exceptions import KazooException
 from kazoo.recipe.cache import TreeCache, TreeEvent
 from kazoo.retry import KazooRetry
 
@@ -346,6 +348,24 @@ def connect() -> KazooClient:
     return client
 
 
+def keep_writing(writer: int) -> None:
+    """One writer of the work "failover"; see src/failover.rs."""
+    client = KazooClient(hosts=address, timeout=size)
+    client.start()
+    while True:
+        with suppress(KazooException):
+            client.set("/zk-bench-failover", b"x")
+            if session := client.client_id:
+                # One system call, so that the lines of the threads do not mix.
+                os.write(1, f"wrote {writer} {session[0]}\n".encode())
+        time.sleep(0.05)
+
+
+if work == "failover":
+    for number in range(int(n)):
+        threading.Thread(target=keep_writing, args=(number,)).start()
+    sys.stdin.read()
+    os._exit(0)
 certificates = os.environ.get("ZK_BENCH_TLS")
 files = {"ca": "ca.crt", "certfile": "client.crt", "keyfile": "client.key"}
 tls = {name: f"{certificates}/{file}" for name, file in files.items() if certificates}

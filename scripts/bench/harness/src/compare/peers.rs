@@ -120,7 +120,7 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
 /// Whether the tree is that of its commit, except for the files that a run writes.
 pub(super) fn is_clean() -> Result<bool> {
     let mut git = vec!["git", "-C", HOME, "status", "--porcelain", "--branch"];
-    git.extend(["--", ":/", ":!RESULTS.*", ":(top,exclude)README.md"]);
+    git.extend(["--", ":/", ":!RESULTS.*", ":!FAILOVER.md", ":(top,exclude)README.md"]);
     // The first line names the branch. Without it, git has failed.
     Ok(say(&git)?.lines().count() == 1)
 }

@@ -139,6 +139,9 @@ pub fn all() -> Vec<Cell> {
     for work in TREES {
         add(&[REAL], work, &[(200_000, 100)]);
     }
+    for work in ["get-many", "walk", "cache"] {
+        add(&[FAR], work, &[(200_000, 100)]);
+    }
     for work in KEPT {
         add(&[REAL], work, &[(1000, 0)]);
     }

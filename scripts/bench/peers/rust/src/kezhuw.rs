@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use zk_bench::checks::{self, Exclusion};
 use zk_bench::nodes::Nodes;
 use zk_bench::wire::{COUNTER, CREATED, LOCK, list_node, missing_node, node, watched_node};
-use zk_bench::{Job, NoSuchCall, Result, cue, measure};
+use zk_bench::{Job, NoSuchCall, Result, cue, failover, measure};
 use zookeeper_client::{
     Acls, Client, CreateMode, CreateOptions, Error, EventType, LockPrefix, SessionState, Stat,
 };
@@ -22,7 +22,31 @@ async fn connect(job: &Job) -> Result<Client> {
     Ok(connector.connect(&job.address).await?)
 }
 
+/// One writer of the work [`failover`].
+async fn keep_writing(job: Job, writer: usize) -> Result<()> {
+    let timeout = Duration::from_secs(job.size as u64);
+    loop {
+        let connector = Client::connector().with_session_timeout(timeout);
+        let Ok(zk) = connector.connect(&job.address).await else {
+            tokio::time::sleep(failover::INTERVAL).await;
+            continue;
+        };
+        while !zk.state().is_terminated() {
+            if zk.set_data(failover::NODE, b"x", None).await.is_ok() {
+                cue::say(&format!("wrote {writer} {}", zk.session_id()))?;
+            }
+            tokio::time::sleep(failover::INTERVAL).await;
+        }
+    }
+}
+
 pub async fn run(job: &Job) -> Result<()> {
+    if job.work == "failover" {
+        for writer in 0..job.n {
+            tokio::spawn(keep_writing(job.clone(), writer));
+        }
+        return tasks::wait_end().await;
+    }
     let zk = connect(job).await?;
     let figures = match job.work.as_str() {
         "sync-get" | "sync-set" | "sync-list" => sync(job, &zk).await?,
