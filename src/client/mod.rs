@@ -213,6 +213,11 @@ impl Client {
         self.shared().session_id()
     }
 
+    /// Whether the server of the latest connection was ClickHouse Keeper. Does not ask a server.
+    pub fn is_keeper(&self) -> bool {
+        self.shared().is_keeper()
+    }
+
     /// Returns the session timeout that the server granted, or zero before there is a session.
     #[doc(alias("zoo_recv_timeout", "getSessionTimeout"))]
     pub fn session_timeout(&self) -> Duration {

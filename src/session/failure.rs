@@ -24,6 +24,4 @@ pub(crate) enum Failure {
     },
     /// The request was not sent, because the server does not seem to know its opcode.
     Unimplemented,
-    /// The request was not sent, because the server may drop the open entry of its ACL.
-    MixedOpenAcl,
 }

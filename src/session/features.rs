@@ -8,13 +8,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::proto::acl::Acl;
-use crate::proto::frame::REQUEST_BODY_OFFSET;
-use crate::proto::jute::Reader;
 use crate::proto::opcode::OpCode;
 use crate::session::failure::Failure;
 use crate::session::hosts::Host;
-use crate::session::merge::outgoing::split_frame;
 use crate::session::request::Request;
 
 /// A feature that old servers lack. After one refusal, the session does not try it again.
@@ -84,7 +80,6 @@ impl MissingFeatures {
             OpCode::GetEphemerals | OpCode::GetAllChildrenNumber | OpCode::WhoAmI => {
                 Some(Failure::Unimplemented)
             }
-            OpCode::SetAcl if sets_mixed_open_acl(&request.frame) => Some(Failure::MixedOpenAcl),
             op if self.is_unanswered(op, now) => Some(Failure::Unimplemented),
             _ => None,
         }
@@ -99,24 +94,6 @@ impl MissingFeatures {
     pub(crate) fn contains(&self, feature: ServerFeature) -> bool {
         self.in_session & feature as u8 != 0
     }
-}
-
-/// Whether one of these `set_acl` requests has the open entry beside another entry. Keeper before
-/// September 2026 stores only the other entries, and the handshake does not reveal its version.
-///
-/// Source: Keeper's `fixupACL`.
-fn sets_mixed_open_acl(mut frames: &[u8]) -> bool {
-    let open = Acl::open();
-    while !frames.is_empty() {
-        let (frame, rest) = split_frame(frames);
-        frames = rest;
-        let mut body = Reader::new(frame.get(REQUEST_BODY_OFFSET..).unwrap_or_default());
-        let acl = body.buffer().and_then(|_path| Acl::decode_all(&mut body)).unwrap_or_default();
-        if acl.contains(&open) && acl.iter().any(|entry| *entry != open) {
-            return true;
-        }
-    }
-    false
 }
 
 /// The servers that do not support multi_read. All others are probed on each connection, since a

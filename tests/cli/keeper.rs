@@ -27,6 +27,7 @@ fn trees_are_saved_restored_moved_and_deleted() {
         [2]
         $ zkctl acl get /app
         world:anyone:cdrwa
+        $ zkctl acl add /moved world:anyone:r && zkctl acl set /app world:anyone:cdrwa,digest:ops:AAAAAAAAAAAAAAAAAAAAAAAAAAA=:r
         ",
     );
     assert_eq!(keeper.fatal_requests(), [0; 0]);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Acl, Client, Code, Error, Loss, Permissions, Transaction, Version, op};
+use zookeeper_blocking::{Acl, Client, Code, Loss, Permissions, Transaction, Version, op};
 
 use crate::fixtures::{hurried, soon};
 use crate::support::keeper::Keeper;
@@ -62,20 +62,13 @@ fn requests_that_no_keeper_knows_do_not_cost_the_session() {
 }
 
 #[test]
-fn entry_beside_the_open_one_locks_nobody_out() {
+fn entry_beside_the_open_one_is_sent() {
     let (server, _keeper, zk) = start();
     zk.ensure_path("/a").expect("created");
-    let reader = Acl::digest("ann", "secret", Permissions::READ);
-    let mixed = || op::SetAcl::new("/a", [Acl::open(), reader.clone()]);
-    let batch = zk.submit_all([op::SetAcl::new("/a", [Acl::open()]), mixed()]).expect("queued");
-    for result in batch.chain([zk.call(mixed())]) {
-        assert!(matches!(result, Err(Error::Invalid { .. })), "{result:?}");
-    }
-    zk.set_data("/a", "", Version::Any).expect("still open");
-
-    server.client().expect("serves").call(mixed()).expect("ZooKeeper keeps both entries");
-    zk.set_acl("/a", [Acl::open()], Version::Any).expect("the open entry alone");
-    zk.set_acl("/a", [Acl::read_open(), reader], Version::Any).expect("no open entry");
+    let acl = [Acl::open(), Acl::digest("ann", "secret", Permissions::READ)];
+    assert_eq!(zk.set_acl("/a", acl, Version::Any).expect("sent").aversion, 1);
+    assert!(zk.with_chroot("/a").expect("legal").is_keeper());
+    assert!(!server.client().expect("serves").is_keeper());
 }
 
 #[test]

@@ -69,12 +69,6 @@ pub(crate) fn failure_to_error(failure: Failure, at: Box<At>, shared: &Shared) -
         Failure::Closed { sent } => Error::Closed { sent, at },
         Failure::TooLarge { len, limit } => Error::TooLarge { len, limit, at },
         Failure::Unimplemented => Error::Refused { code: Code::Unimplemented, at },
-        Failure::MixedOpenAcl => {
-            let why = "ClickHouse Keeper may drop world:anyone:cdrwa from an ACL with other \
-                       entries, which locks everybody else out; set that entry alone, or \
-                       leave it out";
-            Error::Invalid { why: why.into(), at }
-        }
     };
     add_outage_cause(error, shared)
 }

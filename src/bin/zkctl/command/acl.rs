@@ -96,7 +96,7 @@ impl Change {
         self.acl.check()?;
         let version = self.version.map_or(Version::Any, Version::from);
         self.for_each(context, |client, path| {
-            client.set_acl(path, self.acl.entries(), version).map(drop)
+            Ok(client.set_acl(path, self.acl.entries(), version).map(drop)?)
         })
     }
 
@@ -122,11 +122,18 @@ impl Change {
         self.for_each(context, |client, path| {
             loop {
                 let (mut acl, stat) = client.get_acl(path)?;
+let was_open = acl == [Entry::open()];
                 self.acl.entries().for_each(|entry| change(&mut acl, &entry));
+// Keeper does that before September 2026, and its handshake has no version.
+if client.is_keeper() && was_open && acl.len() > 1 && acl.contains(&Entry::open()) {
+                    return Err(Failure::usage(format!(
+                        "{path}: ClickHouse Keeper may drop world:anyone:cdrwa beside other entries, which locks everybody else out; give the whole list to `acl set`"
+                    )));
+}
                 let version = self.version.unwrap_or(stat.aversion);
                 match client.set_acl(path, acl, version) {
                     Err(error) if is_version_conflict(&error) && self.version.is_none() => {}
-                    set => return set.map(drop),
+                    set => return Ok(set.map(drop)?),
                 }
             }
         })
@@ -135,17 +142,19 @@ impl Change {
     fn for_each(
         &self,
         context: &Context,
-        change: impl Fn(&Client, &str) -> Result<(), Error>,
+        change: impl Fn(&Client, &str) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let client = context.client()?;
         let path = context.path(&self.path);
         if !self.recursive {
-            return Ok(change(client, &path)?);
+            return change(client, &path);
         }
         walk::for_each(context, &path, None, |entry| match change(client, &entry.path) {
-            Err(error) if error.code() == Some(Code::NoAuth) => context.report(&error.into()),
-            Err(error) if error.is_no_node() && entry.path != path => Ok(()),
-            changed => Ok(changed?),
+            Err(Failure::Client(error)) if error.code() == Some(Code::NoAuth) => {
+                context.report(&error.into())
+            }
+            Err(Failure::Client(error)) if error.is_no_node() && entry.path != path => Ok(()),
+            changed => changed,
         })
     }
 }

@@ -303,9 +303,7 @@ impl Model {
     fn check_failure(&self, failure: Failure) {
         let state = self.state();
         match failure {
-            Failure::Unimplemented | Failure::MixedOpenAcl => {
-                unreachable!("only the IO thread refuses so")
-            }
+            Failure::Unimplemented => unreachable!("only the IO thread refuses so"),
             Failure::TooLarge { .. } => assert!(state.is_connected()),
             Failure::ConnectionLoss { sent } => assert!(sent && !state.is_connected()),
             Failure::SessionExpired { sent } => assert!(sent && state == SessionState::Expired),
