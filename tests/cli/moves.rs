@@ -157,3 +157,13 @@ fn move_keeps_the_copies_that_another_move_relies_on() {
         "#,
     );
 }
+
+#[test]
+fn move_keeps_the_copies_that_a_move_of_a_part_relies_on() {
+    for line in [
+        "zkctl mv -f /old/entries /new/entries",
+        "item=entries/$(zkctl ls /old/entries | tail -1); zkctl mv -f /old/$item /new/$item",
+    ] {
+        move_disturbed_by(line).shows("$ zkctl ls /new/entries | wc -l\n3");
+    }
+}

@@ -15,9 +15,9 @@ use crate::transfer::{CopyArgs, Location, move_subtree};
 /// at all. Any other move copies first, and then deletes the nodes if they have not changed. The
 /// last line says which it was. If such a move is interrupted, -f continues it.
 ///
-/// Stop the writers of FROM first. If they delete nodes during the copy, mv fails, and deletes its
-/// copies of these nodes where that is safe. The copy of a node that they delete later stays in TO:
-/// -f warns of the nodes that only TO has.
+/// Stop the writers of FROM first. If they delete nodes during the copy, mv fails. It deletes its
+/// copies of queue items that were taken: sequential nodes whose last sibling is still in FROM. All
+/// other copies stay, and -f warns of the nodes that only TO has.
 #[derive(Args, Debug)]
 pub(crate) struct Mv {
     /// The old path: /PATH, zk://SERVERS/PATH or PROFILE:/PATH

@@ -1,5 +1,7 @@
 //! Moves a subtree: in one transaction if it fits, or else by a copy that is followed by deletions.
 
+use std::collections::HashSet;
+
 use zookeeper_blocking::{Client, Stat, Transaction, Version, op, path};
 
 use super::copy::{CopyArgs, CopyRules, OnConflict, OnSurplus, copy_observed};
@@ -76,7 +78,7 @@ pub(crate) fn move_subtree(
     };
     let is_unchanged = list(&from).map(|current| current == nodes);
     if !matches!(is_unchanged, Ok(true)) {
-        delete_stale_copies(&from, &to, &nodes, &created)?;
+        delete_stale_copies(context, &from, &to, &created)?;
     }
     if context.has_reported() {
         return context.report(&stays("the copy is incomplete"));
@@ -131,29 +133,42 @@ fn note_surplus(
     ))
 }
 
-/// Deletes the nodes that this move has `created` and whose originals are gone, so that `mv -f`
-/// does not bring them back.
+/// Deletes the copies that this move has `created` of queue items that were taken since, so that
+/// `mv -f` does not bring them back.
+///
+/// An original may also be gone because its copy exists, as after another move, which deletes the
+/// last sibling first. So only a sequential node counts, and only if its last sibling is still there.
 fn delete_stale_copies(
+    context: &Context,
     from: &Subtree,
     to: &Subtree,
-    nodes: &[(String, Stat)],
     created: &[String],
 ) -> Result<(), Failure> {
     let client = &from.ensemble.client;
-    let mut stale = Vec::new();
-    for paths in created.chunks(1000) {
-        let stats =
-            client.submit_all(paths.iter().map(|path| op::Exists::new(place(&from.root, path))))?;
-        let gone = paths.iter().zip(stats).filter(|(_, stat)| matches!(stat, Ok(None)));
-        stale.extend(gone.map(|(path, _)| op::Delete::new(place(&to.root, path)).version(0)));
+    let is_item = |path: &&String| path.bytes().rev().take_while(u8::is_ascii_digit).count() >= 10;
+    let items: Vec<&String> = created.iter().filter(is_item).collect();
+    let mut gone = Vec::new();
+    let mut live_queues = HashSet::new();
+    for items in items.chunks(1000) {
+        let reads = items.iter().map(|item| op::Exists::new(place(&from.root, item)));
+        for (item, stat) in items.iter().zip(client.submit_all(reads)?) {
+            live_queues.remove(&path::parent(item));
+            match stat {
+                Ok(Some(_)) => _ = live_queues.insert(path::parent(item)),
+                Ok(None) => gone.push(item),
+                Err(_) => {}
+            }
+        }
     }
-    // A move deletes the last node first. If another move is at work, the copies are all that is left.
-    let last = nodes.last().map_or(&from.root, |(path, _)| path);
-    if exists(client, last)? {
-        // A copy that somebody has changed stays, and `mv -f` warns of it.
-        let _ = to.ensemble.client.write_many(stale.into_iter().rev());
+    gone.retain(|item| live_queues.contains(&path::parent(item)));
+    // A copy that somebody has changed stays, and `mv -f` warns of it.
+    let deletions = gone.iter().map(|item| op::Delete::new(place(&to.root, item)).version(0));
+    let deleted = to.ensemble.client.write_many(deletions).into_iter().flatten().count();
+    if deleted == 0 {
+        return Ok(());
     }
-    Ok(())
+    let nodes = counted(deleted, "sequential node");
+    context.note(format_args!("{}: {nodes} deleted again, as in {}", to.root, from.root))
 }
 
 /// Returns the nodes, parents first. Fails if one of them cannot be moved.
