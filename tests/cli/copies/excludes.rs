@@ -104,7 +104,12 @@ fn pattern_of_an_export_hides_no_line_of_its_file() {
 
 #[test]
 fn file_that_a_stored_pattern_keeps_outdated_is_named() {
-    terminal_with_secrets().shows(
+    let mut terminal = terminal_with_secrets();
+    // The usual directory may be inside the checkout of this crate.
+    std::fs::remove_dir_all(&terminal.directory).expect("removed");
+    terminal.directory = std::env::temp_dir().join(terminal.directory.file_name().expect("a name"));
+    std::fs::create_dir(&terminal.directory).expect("a new directory");
+    terminal.shows(
         r#"
         $ cd $TMP; (zkctl mirror /t @out/; zkctl mirror /t @out --exclude a) 2>/dev/null; zkctl mirror /t @out
         zkctl: out: 1 node left out by zknode.exclude
@@ -117,6 +122,11 @@ fn file_that_a_stored_pattern_keeps_outdated_is_named() {
         $ cd $TMP; zkctl diff /t @out
         ~ /t/a/b/secret (data)
         [1]
+        $ cd $TMP; mkdir .git; zkctl mirror /t @out && zkctl diff /t @out && rmdir .git
+        zkctl: out/a/b/secret: outdated or a placeholder; [..]
+        zkctl: out: 1 node left out by zknode.exclude
+        zkctl: out: 0 created, 0 changed, 0 deleted
+        zkctl: out/a/b/secret: outdated or a placeholder; [..]
         $ cd $TMP; zkctl mirror /t @out --exclude a 2>/dev/null && cat out/a/b/secret
         1
         "#,

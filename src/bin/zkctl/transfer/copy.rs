@@ -350,7 +350,9 @@ impl<'a> CopyReport<'a> {
                 context.report(&self.job.exists(path, "an ephemeral node is in the way"))?;
             }
             Step::Skip {
-                reason: SkipReason::ExcludedBy(Role::Target), is_in_source: true, ..
+                reason: SkipReason::ExcludedBy(Role::Target) | SkipReason::Placeholder { .. },
+                is_in_source: true,
+                ..
             } => {
                 self.excluded_by_target += 1;
             }

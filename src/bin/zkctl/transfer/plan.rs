@@ -8,7 +8,7 @@ use std::iter::Peekable;
 use zookeeper_blocking::Acl;
 
 use super::pruning::Pruning;
-use super::record::{Entry, Origin, Record, is_below, order, same_entries};
+use super::record::{Entry, Origin, Record, is_below, order, place, same_entries};
 use super::selection::{Filter, Presence, Selection};
 use super::side::{Entries, Scope, Side};
 use super::step::{Fields, Goal, Role, SkipReason, Step, Update};
@@ -101,7 +101,11 @@ impl<'a> Plan<'a> {
         self.filter.enter(&path, &new.excludes, &[]);
         let is_only_parent = old.has_children && old.bytes().is_empty();
         if new.data_origin == Origin::Stated && new.bytes() != old.bytes() && !is_only_parent {
-            reason = SkipReason::Outdated;
+            reason = if self.target.side.is_checkout() {
+                SkipReason::Placeholder { file: place(self.target.side.root(), &path) }
+            } else {
+                SkipReason::Outdated
+            };
         }
         if is_top {
             self.searched = Some(path.clone());

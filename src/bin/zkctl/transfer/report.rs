@@ -25,6 +25,9 @@ impl<'a> SkipReport<'a> {
             SkipReason::Ephemeral(Role::Target) | SkipReason::Occupied => {
                 self.ephemeral_in_target += 1;
             }
+            SkipReason::Placeholder { file } => self.context.note(format_args!(
+                "{file}: outdated or a placeholder; zknode.exclude leaves it out"
+            ))?,
             SkipReason::Excluded | SkipReason::ExcludedBy(_) | SkipReason::Outdated => {}
         }
         Ok(())

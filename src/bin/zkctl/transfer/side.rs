@@ -85,6 +85,11 @@ pub(crate) trait Side {
         true
     }
 
+    /// Whether people edit this side, so that an excluded node may differ on purpose.
+    fn is_checkout(&self) -> bool {
+        false
+    }
+
     /// Whether a copy of open nodes to this side states no ACLs.
     fn omits_open_acls(&self) -> bool {
         false

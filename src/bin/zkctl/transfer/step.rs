@@ -57,6 +57,10 @@ pub(crate) enum SkipReason {
     ExcludedBy(Role),
     /// By a pattern that only the target stores, although the target has the node with other data.
     Outdated,
+    /// The same in a checkout, where the file may stand in for a secret.
+    Placeholder {
+        file: String,
+    },
     Ephemeral(Role),
     /// The target has an ephemeral node where the source has a persistent node.
     Occupied,

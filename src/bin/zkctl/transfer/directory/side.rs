@@ -49,6 +49,11 @@ impl Side for DirectorySide {
         read::entries(&self.directory, self.purpose, pruning.clone(), max_data(context))
     }
 
+    fn is_checkout(&self) -> bool {
+        let is_top = |top: &Path| [".git", ".hg", ".svn"].iter().any(|it| top.join(it).exists());
+        self.directory.real_path().is_ok_and(|root| root.ancestors().any(is_top))
+    }
+
     fn omits_open_acls(&self) -> bool {
         true
     }
