@@ -64,14 +64,23 @@ fn has_separating_comma(Acl { scheme, id, .. }: &Acl) -> bool {
         ("ip" | "sasl" | "world", None) => !part.contains('='),
         (_, None) => false,
     };
+    let id = if scheme == "x509" { without_literal_commas(id) } else { id.clone() };
     scheme.contains(',') || id.split(',').skip(1).any(starts_entry)
+}
+
+/// Drops the escaped commas and the quoted values from the name of a certificate.
+fn without_literal_commas(name: &str) -> String {
+    let name = name.replace(r"\,", "");
+    if name.matches('"').count() % 2 == 1 { name } else { name.split('"').step_by(2).collect() }
 }
 
 /// As in `sasl:bob:r;sasl:alice:r`, where the comma is mistyped or missing.
 fn has_inner_permissions(Acl { scheme, id, .. }: &Acl) -> bool {
     const SCHEMES: [&str; 6] = ["auth", "digest", "ip", "sasl", "world", "x509"];
     // Between two entries, these ids get at least two colons. Alone, they have at most one.
-    if matches!(scheme.as_str(), "digest" | "sasl" | "world") && id.matches(':').nth(1).is_some() {
+    let is_simple = matches!(scheme.as_str(), "digest" | "world")
+        || (scheme == "sasl" && id.contains([';', ' ']));
+    if is_simple && id.matches(':').nth(1).is_some() {
         return true;
     }
     let is_permission = |letter| "cdrwa-".contains(letter);
@@ -79,17 +88,25 @@ fn has_inner_permissions(Acl { scheme, id, .. }: &Acl) -> bool {
         let rest = field.trim_start_matches(is_permission);
         rest.len() < field.len() && rest.trim_start().starts_with(['#', ';'])
     };
-    let ends_with_scheme = |field: &str| {
+    // A name such as system:serviceaccount:auth:web has no permissions before the scheme.
+    let ends_with_scheme = |previous: &str, field: &str| {
         SCHEMES.iter().filter_map(|scheme| field.strip_suffix(scheme)).any(|before| {
+            if before.is_empty() {
+                return previous.chars().all(is_permission);
+            }
             before.trim_start_matches(is_permission).chars().nth(1).is_none()
-                || !before.ends_with(char::is_alphanumeric)
+                || !before.ends_with(|last: char| last.is_alphanumeric() || "-_./".contains(last))
         })
     };
     let Some((_, rest)) = id.split_once(':') else { return false };
     let mut fields = rest.split(':');
     // Users of zkCli.sh write auth:USER:PASSWORD, of which servers ignore both.
     let is_last_comment = fields.next_back().is_some_and(starts_comment) && scheme != "auth";
-    is_last_comment || fields.any(|field| starts_comment(field) || ends_with_scheme(field))
+    is_last_comment
+        || id
+            .split(':')
+            .zip(fields)
+            .any(|(previous, field)| starts_comment(field) || ends_with_scheme(previous, field))
 }
 
 /// Refuses passwords in place of their hashes: no client could match such an entry.
@@ -179,8 +196,18 @@ mod tests {
     }
 
     #[test]
-    fn ids_of_other_schemes_may_have_commas_and_colons() {
-        for text in ["tls:CN=a,O=b:r", "iam:arn:aws:iam::1:role/a:r", "group:x,y:r"] {
+    fn ids_may_have_commas_and_colons() {
+        for text in [
+            "tls:CN=a,O=b:r",
+            "iam:arn:aws:iam::1:role/a:r",
+            "group:x,y:r",
+            r"x509:CN=a,O=Acme\, Inc: EU:r",
+            r#"x509:CN=a,O="Acme, Inc: EU":r"#,
+            "x509:CN=system:serviceaccount:auth:web:r",
+            "x509:CN=system:serviceaccount:kube-auth:web:r",
+            "sasl:arn:aws:iam::1:role/a:r",
+            "sasl:zk/fe80::1@REALM:r",
+        ] {
             assert_eq!(count(text), Some(1), "{text}");
         }
     }
