@@ -9,7 +9,7 @@ fn typo_never_joins_two_entries_of_an_acl() {
         $ zkctl acl set / sasl:bob:read,sasl:alice:cdrwa
         zkctl: the ACL can be read as one sasl entry for "bob:read,sasl:alice", or as several entries with a typo; [..]
         [2]
-        $ acl='sasl:bob:r;sasl:alice:r'; (for verb in 'acl add /' 'acl rm /' 'create /a 1'; do zkctl $verb $acl; done; echo "setAcl / $acl" | zkctl zkcli; echo "create /a 1 '$acl'" | zkctl txn; echo '{"path":"/a","acl":"'$acl'"}' | zkctl import -) 2>&1 | grep -c 'several entries'
+        $ acl='sasl:bob:r;sasl:alice:r'; (for verb in 'acl add /' 'acl rm /' 'create /a 1'; do zkctl $verb $acl; done; echo "setAcl / $acl" | zkctl zkcli; echo "create /a 1 '$acl'" | zkctl txn; echo '{"path": "/a", "acl": "'$acl'"}' | zkctl import -) 2>&1 | grep -c 'several entries'
         6
         $ zkctl acl set / digest:bob:secret:x,sasl:alice:r
         zkctl: the ACL can be read as one entry with a long id, or [..]
@@ -46,6 +46,20 @@ fn line_and_command_exclude_each_other() {
         r#"
         $ zkctl queue take -n /q -c true -- false 2>&1 | head -1
         error: the argument '--shell <LINE>' cannot be used with [..]
+        "#,
+    );
+}
+
+#[test]
+fn backup_of_a_node_with_joined_entries_opens_with_a_warning() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; acl=sasl:bob:read,sasl:alice:r; mkdir in; echo $acl >in/zknode.acl; echo '{"path":"/a","data":"","acl":"'$acl'","format":1,"has_acls":true,"count":1}' >file
+        $ cd $TMP; zkctl import -n file &>log && zkctl cp -n @in /a &>>log && grep -c 'taken as one entry' log
+        2
+        $ cd $TMP; echo sasl:eve:r >>in/zknode.acl; zkctl cp -n @in /a
+        zkctl: in/zknode.acl: the ACL can be read as [..]
+        [2]
         "#,
     );
 }

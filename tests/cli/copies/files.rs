@@ -196,6 +196,7 @@ fn empty_acl_from_clickhouse_keeper_is_open() {
         $ cd $TMP; for copy in file in; do zkctl cp @$copy /$copy 2>/dev/null; zkctl diff @$copy /$copy && zkctl acl get /$copy; done
         world:anyone:cdrwa
         world:anyone:cdrwa
+        $ cd $TMP; echo '"excluded": world:anyone:r' >>in/zknode.acl; zkctl diff @in /in
         $ cd $TMP; : >in/zknode.acl; zkctl cp @in /b
         zkctl: in/zknode.acl: the file has no ACL [..]
         [2]

@@ -11,6 +11,7 @@ use super::selection::{Selection, SelectionArgs};
 use super::side::{Completeness, EmptySide, Ending, Side, Target, WriteOptions};
 use super::step::{Goal, Role, SkipReason, Step, Update};
 use super::summary::Summary;
+use crate::acl::check_single_entry;
 use crate::context::Context;
 use crate::failure::{EXISTS, Failure};
 use crate::output::counted;
@@ -308,6 +309,7 @@ struct CopyReport<'a> {
     excluded_by_target: usize,
     has_left_children: bool,
     has_finder_file: bool,
+    has_joined_acl: bool,
 }
 
 impl<'a> CopyReport<'a> {
@@ -320,6 +322,7 @@ impl<'a> CopyReport<'a> {
             excluded_by_target: 0,
             has_left_children: false,
             has_finder_file: false,
+            has_joined_acl: false,
         }
     }
 
@@ -329,6 +332,13 @@ impl<'a> CopyReport<'a> {
         self.summary.add(step);
         if let Step::Create(new) | Step::Update(Update { new, .. }) = step {
             self.has_left_children |= new.has_children && !rules.recursive;
+            if !self.has_joined_acl {
+                if let Err(why) = new.acl.iter().try_for_each(check_single_entry) {
+                    self.has_joined_acl = true;
+                    let path = place(root, &new.path);
+                    context.note(format_args!("{path}: taken as one entry, but {why}"))?;
+                }
+            }
         }
         match step {
             Step::Create(new) if new.path.ends_with("/.DS_Store") && !self.has_finder_file => {

@@ -14,7 +14,7 @@ use std::path::Path;
 use zookeeper_blocking::Acl;
 
 use super::layout::{ACL, Directory, content_lines, invalid, node_file};
-use crate::acl::{AclList, check_acl};
+use crate::acl::{AclList, check_acl, check_hashes};
 use crate::failure::Failure;
 use crate::text_file;
 use crate::transfer::record::same_entries;
@@ -67,17 +67,7 @@ impl DirectoryAcls {
     }
 
     fn parse(text: &str, purpose: Purpose) -> Result<Self, String> {
-        // ClickHouse Keeper reports an open ACL as empty, and earlier releases wrote that.
-        if text == "\n" {
-            return Ok(Self::new(Some(vec![Acl::open()])));
-        }
-        let parse_acl = |text: &str| {
-            let acl = text.parse::<AclList>()?.into_entries();
-            if matches!(purpose, Purpose::Copy | Purpose::Mirror) {
-                check_acl(&acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
-            }
-            Ok::<_, String>(acl)
-        };
+        let parse_acl = |text: &str| text.parse().map(AclList::into_entries);
         let mut own = Vec::new();
         let mut exceptions = BTreeMap::new();
         for line in content_lines(text) {
@@ -88,10 +78,22 @@ impl DirectoryAcls {
                 own.extend(parse_acl(line)?);
             }
         }
+        // ClickHouse Keeper reports an open ACL as empty, and earlier releases wrote that.
+        if own.is_empty() && (text == "\n" || text.starts_with("\n\"")) {
+            own.push(Acl::open());
+        }
         if own.is_empty() {
             return Err("the file has no ACL for its directory, such as world:anyone:r".into());
         }
-        Ok(Self { own: Some(own), exceptions })
+        let acls = Self { own: Some(own), exceptions };
+        if matches!(purpose, Purpose::Copy | Purpose::Mirror) {
+            // In the form that zkctl writes, joined entries may be what the node had.
+            let check = if text == acls.to_text() { check_hashes } else { check_acl };
+            for acl in acls.own.iter().chain(acls.exceptions.values()) {
+                check(acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+            }
+        }
+        Ok(acls)
     }
 }
 
