@@ -80,3 +80,16 @@ fn updated_file_keeps_its_owner_and_group() {
         "#,
     );
 }
+
+#[test]
+fn two_copies_may_create_one_directory_at_once() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /a/x 1");
+    let (proxy, connect) = proxy_for(&terminal);
+    let mut second = terminal.command("zkctl cp -r /a @$TMP/out/part/");
+    proxy.before(Way::ToServer, Pick::Op(op::GET_ACL), 1, move || {
+        second.output().expect("a shell");
+    });
+    terminal.shows(&format!("$ zkctl -z {connect} cp -r /a @$TMP/out/ 2>/dev/null"));
+    terminal.shows("$ ls $TMP/out\npart\nx");
+}

@@ -65,7 +65,11 @@ pub(crate) fn copy(
     selection: SelectionArgs,
     rules: CopyRules,
 ) -> Result<Summary, Failure> {
-    copy_observed(context, source, target, selection, rules, &mut |_| {})
+    let run = || copy_observed(context, source, target, selection.clone(), rules, &mut |_| {});
+    match run() {
+        Err(_) if target.was_created_meanwhile() => run(),
+        ended => ended,
+    }
 }
 
 /// As [`copy`], and calls `observe` before each step is applied.

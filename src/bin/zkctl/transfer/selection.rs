@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::pattern::{Pattern, Patterns};
 
-#[derive(Args, Debug, Default)]
+#[derive(Args, Clone, Debug, Default)]
 pub(crate) struct SelectionArgs {
     /// Leave out these nodes and all below them: a name such as 'lock-*' at any depth, or a path
     /// such as 'web/tmp' from the root of the subtree, or a whole path. The wildcards are git's: *,

@@ -151,6 +151,12 @@ pub(crate) trait Target {
         Ok(())
     }
 
+    /// Whether another process has filled a missing target before this copy could lock it. Nothing
+    /// was written then, and the lock is held now.
+    fn was_created_meanwhile(&self) -> bool {
+        false
+    }
+
     /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
 

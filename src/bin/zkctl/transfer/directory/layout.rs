@@ -1,6 +1,6 @@
 //! Which file stands for which node.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -27,6 +27,7 @@ pub(in crate::transfer) struct Directory {
     pub(super) name: String,
     pub(super) path: PathBuf,
     lock: OnceCell<DirectoryLock>,
+    pub(super) was_created_meanwhile: Cell<bool>,
 }
 
 /// One of the [`NODE_FILES`] in a directory above the root.
@@ -39,7 +40,12 @@ pub(super) struct FileAbove {
 impl Directory {
     pub(in crate::transfer) fn new(name: &str) -> Self {
         let name = name.trim_end_matches('/').to_owned();
-        Self { path: text_file::expand(&name), name, lock: OnceCell::new() }
+        Self {
+            path: text_file::expand(&name),
+            name,
+            lock: OnceCell::new(),
+            was_created_meanwhile: Cell::new(false),
+        }
     }
 
     /// Keeps other copies out until this value is dropped, if the directory exists.

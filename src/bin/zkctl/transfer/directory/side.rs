@@ -152,6 +152,10 @@ impl Target for DirectorySide {
         self.directory.lock()
     }
 
+    fn was_created_meanwhile(&self) -> bool {
+        self.directory.was_created_meanwhile.get()
+    }
+
     /// A copy that was killed may have made the root, but not its data.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure> {
         let root = &self.directory.path;

@@ -103,10 +103,8 @@ impl<'a> DirectoryWriter<'a> {
         fs::create_dir_all(root).map_err(at(root))?;
         self.directory.lock()?;
         if !list(root)?.is_empty() {
-            return Err(invalid(
-                root,
-                "another process has created this meanwhile; run the command again",
-            ));
+            self.directory.was_created_meanwhile.set(true);
+            return Err(invalid(root, "another process has created this meanwhile"));
         }
         Ok(())
     }
