@@ -64,6 +64,8 @@ fn copy_does_not_wait_for_the_flock_that_runs_it() {
         r#"
         $ cd $TMP; zkctl set -c /a/x 1; mkdir out; exec 9<.; flock 9; flock -o out zkctl mirror /a @out
         zkctl: out: 2 created, 0 changed, 0 deleted
+        $ cd $TMP; exec 9<out; flock 9; zkctl mirror /a @out 9<&- && true
+        zkctl: out: 0 created, 0 changed, 0 deleted
         "#,
     );
 }

@@ -69,7 +69,7 @@ fn is_inherited(directory: &File) -> bool {
 }
 
 /// Whether Linux lists a process above zkctl as the holder. `sudo` and `flock -o` pass on no
-/// descriptor.
+/// descriptor. After `flock 9` in a shell, only the shell's descriptor shows the holder.
 fn is_held_by_ancestor(directory: &File) -> bool {
     let Ok(own) = directory.metadata() else { return false };
     let parent = |pid: &String| {
@@ -78,11 +78,17 @@ fn is_held_by_ancestor(directory: &File) -> bool {
     };
     let ancestors: Vec<String> = std::iter::successors(parent(&"self".into()), parent).collect();
     let inode = format!(":{}", own.ino());
-    fs::read_to_string("/proc/locks").unwrap_or_default().lines().any(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let [_, "FLOCK", _, _, pid, file, ..] = fields.as_slice() else { return false };
-        *pid != "0" && ancestors.iter().any(|ancestor| ancestor == pid) && file.ends_with(&inode)
-    })
+    let descriptors = ancestors.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fdinfo")));
+    let files = descriptors.flatten().flatten().map(|descriptor| descriptor.path());
+    let is_their_lock = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["lock:", _, "FLOCK", _, _, _, file, ..] => file.ends_with(&inode),
+        [_, "FLOCK", _, _, pid, file, ..] => {
+            pid != "0" && ancestors.iter().any(|ancestor| ancestor == pid) && file.ends_with(&inode)
+        }
+        _ => false,
+    };
+    let mut texts = files.chain(["/proc/locks".into()]).flat_map(fs::read_to_string);
+    texts.any(|text| text.lines().any(is_their_lock))
 }
 
 const MAX_WAIT: Duration = Duration::from_secs(600);
