@@ -122,6 +122,8 @@ fn file_that_a_stored_pattern_keeps_outdated_is_named() {
         $ cd $TMP; zkctl diff /t @out
         ~ /t/a/b/secret (data)
         [1]
+        $ cd $TMP; (zkctl cp -r @out /restored && zkctl diff @out /restored) 2>&1 | grep -c 'out: 1 node left out'
+        2
         $ cd $TMP; mkdir .git; zkctl mirror /t @out && zkctl diff /t @out && rmdir .git
         zkctl: out/a/b/secret: outdated or a placeholder; [..]
         zkctl: out: 1 node left out by zknode.exclude

@@ -377,7 +377,7 @@ impl<'a> CopyReport<'a> {
 
     fn end(self) -> Result<Summary, Failure> {
         let CopyJob { context, source, root, .. } = self.job;
-        self.skips.end(source.root(), root)?;
+        self.skips.end(*source, root)?;
         if self.kept > 0 {
             let nodes = counted(self.kept, "node");
             context.note(format_args!(

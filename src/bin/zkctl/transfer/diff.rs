@@ -41,7 +41,7 @@ pub(crate) fn diff(
             spared += 1;
         }
     }
-    report.end(first.root(), second.root())?;
+    report.end(first, second.root())?;
     selection.note_unmatched(context)?;
     if spared > 0 {
         let root = second.root();

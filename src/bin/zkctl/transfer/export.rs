@@ -55,7 +55,7 @@ pub(crate) fn export(
     let printed = last.map_or(Ok(()), |last| print(&last, count));
     progress.end();
     read.and(printed)?;
-    report.end(root, root)?;
+    report.end(source, root)?;
     selection.note_unmatched(context)?;
     source.note_losses(context)
 }

@@ -1,5 +1,6 @@
 //! Reports the nodes that a plan leaves out.
 
+use super::side::Side;
 use super::step::{Role, SkipReason, Step};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -10,15 +11,16 @@ pub(super) struct SkipReport<'a> {
     context: &'a Context,
     ephemeral_in_source: usize,
     ephemeral_in_target: usize,
+    excluded_in_source: usize,
 }
 
 impl<'a> SkipReport<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
-        Self { context, ephemeral_in_source: 0, ephemeral_in_target: 0 }
+        Self { context, ephemeral_in_source: 0, ephemeral_in_target: 0, excluded_in_source: 0 }
     }
 
     pub(super) fn add(&mut self, step: &Step) -> Result<(), Failure> {
-        let Step::Skip { reason, .. } = step else { return Ok(()) };
+        let Step::Skip { reason, is_in_source, .. } = step else { return Ok(()) };
         match reason {
             SkipReason::Failed(failure) => self.context.report(failure)?,
             SkipReason::Ephemeral(Role::Source) => self.ephemeral_in_source += 1,
@@ -28,12 +30,19 @@ impl<'a> SkipReport<'a> {
             SkipReason::Placeholder { file } => self.context.note(format_args!(
                 "{file}: outdated or a placeholder; zknode.exclude leaves it out"
             ))?,
+            SkipReason::ExcludedBy(Role::Source) if *is_in_source => self.excluded_in_source += 1,
             SkipReason::Excluded | SkipReason::ExcludedBy(_) | SkipReason::Outdated => {}
         }
         Ok(())
     }
 
-    pub(super) fn end(self, source_root: &str, target_root: &str) -> Result<(), Failure> {
+    pub(super) fn end(self, source: &dyn Side, target_root: &str) -> Result<(), Failure> {
+        let source_root = source.root();
+        // In a checkout, such files are usually no nodes, as README.md.
+        if self.excluded_in_source > 0 && !source.is_checkout() {
+            let nodes = counted(self.excluded_in_source, "node");
+            self.context.note(format_args!("{source_root}: {nodes} left out by zknode.exclude"))?;
+        }
         for (root, count) in
             [(source_root, self.ephemeral_in_source), (target_root, self.ephemeral_in_target)]
         {
