@@ -36,7 +36,8 @@ use crate::transfer::{
 /// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
 /// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data
 /// of an existing node, and mirror empties it. zknode.counter has a sequence counter; for settings
-/// in git, --exclude zknode.counter keeps counters out of this copy and the later ones.
+/// in git, --exclude zknode.counter keeps counters out of this copy and the later ones. That is not
+/// for backups or queues: after a restore, sequential creates could collide with existing nodes.
 /// zknode.incomplete is there until a copy is whole and on the disk. Reading such a directory gives
 /// a warning, and the exit code 0.
 ///

@@ -10,7 +10,7 @@ use crate::transfer::{
 ///
 /// FROM and TO, ACLs and sequence counters are as for `cp`. Both sides are compared first. If nodes
 /// would be deleted, mirror says how many, and asks before its first write. Without a terminal, it
-/// then writes nothing, unless it has --yes.
+/// then writes nothing, unless it has --yes. A node without children as FROM empties TO.
 ///
 /// Ephemeral nodes, excluded nodes, and nodes that cannot be read on either side stay as they are,
 /// and so do their parents. What --exclude has left out of an export or a directory stays excluded;
