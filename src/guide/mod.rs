@@ -41,6 +41,7 @@ page!(tasks, "tasks/README.md", if feature = "testing", {
     page!(fail_over, "tasks/fail_over.md");
     page!(leader, "tasks/leader.md");
     page!(lock, "tasks/lock.md");
+    page!(queue, "tasks/queue.md");
 });
 page!(upgrading, "upgrading.md");
 page!(watches, "watches.md", if feature = "testing");

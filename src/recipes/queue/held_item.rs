@@ -178,7 +178,7 @@ impl HeldItem {
     /// Adds operations to the transaction that will consume the item. Sends nothing. This is
     /// [`consume_with`](Self::consume_with) for the handler of a [`Consumer`](super::Consumer): the
     /// operations are applied exactly once, even if the handler runs twice for the item. See
-    /// [results and dead letters](super#retries-and-dead-letters) for an example.
+    /// [a pool of workers](crate::guide::tasks::queue) for an example.
     ///
     /// The operations are dropped if the item is released or requeued, or if the handler fails. If
     /// the servers refuse one of them, the item stays in the queue, and a consumer reports

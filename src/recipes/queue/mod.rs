@@ -34,34 +34,7 @@
 //! item. The handler then replaces each item with a result, a new attempt or a dead letter. That
 //! happens in the transaction that consumes the item, and therefore exactly once:
 //!
-//! ```
-//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-//! use zookeeper_blocking::{Client, Error, Transaction, recipes::LockingQueue};
-//!
-//! let zk = Client::connect(connect_string)?;
-//! let jobs = LockingQueue::new(&zk, "/app/jobs")?;
-//! let results = LockingQueue::new(&zk, "/app/results")?;
-//! let failed = LockingQueue::new(&zk, "/app/failed")?;
-//! jobs.put_many(["0 21", "0 no number"])?;
-//!
-//! let consumer = jobs.clone().consumer(move |held| {
-//!     let text = String::from_utf8_lossy(held.data());
-//!     let (failures, job) = text.split_once(' ').unwrap_or(("0", &text));
-//!     let failures: u32 = failures.parse().unwrap_or(0);
-//!     let put = match job.parse::<f64>() {
-//!         Ok(number) => results.put_op((2.0 * number).to_string())?,
-//!         Err(_) if failures < 2 => jobs.put_op(format!("{} {job}", failures + 1))?,
-//!         Err(_) => failed.put_op(job)?,
-//!     };
-//!     held.add_to_consume(Transaction::new().op(put));
-//!     Ok::<_, Error>(())
-//! });
-//! let consumer = consumer.start()?;
-//! assert_eq!(LockingQueue::new(&zk, "/app/results")?.get()?.data(), b"42");
-//! assert_eq!(LockingQueue::new(&zk, "/app/failed")?.get()?.data(), b"no number");
-//! consumer.close()?;
-//! # Ok::<(), zookeeper_blocking::Error>(())
-//! ```
+//! [A pool of workers](crate::guide::tasks::queue) is a whole program that does this.
 //!
 //! # Bounded queues
 //!
