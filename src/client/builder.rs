@@ -58,6 +58,20 @@ pub enum ExpiryPolicy {
 ///     .connect()?; // or `start`, which does not wait for a server
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
+///
+/// # The hosts
+/// Names are resolved for each connection. If a lookup fails, the client tries the last
+/// addresses of that name, but only to continue its session, and only for the session timeout:
+/// they may belong to another ensemble by now. A new session needs a name that resolves.
+///
+/// Servers that have lost their data refuse a client that has seen later transactions. Its
+/// session expires after the session timeout if all hosts are behind. While a host is down, the
+/// expiry takes twice as long, and the leader must be among the hosts, because a follower that
+/// is behind may merely lag.
+///
+/// All hosts must belong to one ensemble. The client checks that 10 s after it has connected,
+/// if its server looks standalone or a session has expired too early. It logs a warning only
+/// on proof: a standalone server beside any other server, or two leaders of one epoch.
 #[must_use = "a builder does nothing until `connect` or `start`"]
 pub struct ClientBuilder {
     pub(super) connect_string: String,
@@ -116,18 +130,7 @@ impl Client {
     ///   further hosts, an unbalanced quote, a comment, `?key=value` or `;key=value`. If the node
     ///   has such a name, append `/.`: the chroot of `zk1/a;b=c/.` is `/a;b=c`.
     ///
-    /// Names are resolved for each connection. If a lookup fails, the client tries the last
-    /// addresses of that name, but only to continue its session, and only for the session timeout:
-    /// they may belong to another ensemble by now. A new session needs a name that resolves.
-    ///
-    /// Servers that have lost their data refuse a client that has seen later transactions. Its
-    /// session expires after the session timeout if all hosts are behind. While a host is down, the
-    /// expiry takes twice as long, and the leader must be among the hosts, because a follower that
-    /// is behind may merely lag.
-    ///
-    /// All hosts must belong to one ensemble. The client checks that 10 s after it has connected,
-    /// if its server looks standalone or a session has expired too early. It logs a warning only
-    /// on proof: a standalone server beside any other server, or two leaders of one epoch.
+    /// All hosts must belong to one ensemble; see [the hosts](ClientBuilder#the-hosts).
     pub fn builder(connect_string: &str) -> ClientBuilder {
         ClientBuilder::new(connect_string)
     }

@@ -67,6 +67,37 @@ pub(crate) use scope::Scope;
 
 /// A handle to a client of one ensemble.
 ///
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// use zookeeper_blocking::{Client, CreateMode};
+///
+/// let zk = Client::connect(connect_string)?; // such as "zk1:2181,zk2:2181,zk3:2181"
+/// zk.create("/colour", "red", CreateMode::Persistent)?;
+/// let (data, stat) = zk.get_data("/colour")?;
+/// assert_eq!(data, b"red");
+/// zk.delete("/colour", stat.version)?;
+/// zk.close()?;
+/// # Ok::<(), zookeeper_blocking::Error>(())
+/// ```
+///
+/// | to | use |
+/// |---|---|
+/// | connect and close | [`connect`](Self::connect), [`builder`](Self::builder), [`wait_connected`](Self::wait_connected), [`close`](Self::close) |
+/// | read a node | [`get_data`](Self::get_data), [`exists`](Self::exists), [`get_children`](Self::get_children), [`sync`](Self::sync) |
+/// | write | [`create`](Self::create), [`set_data`](Self::set_data), [`delete`](Self::delete), [`update`](Self::update), [`transaction`](Self::transaction) |
+/// | watch | [`watch_data`](Self::watch_data), [`watch_exists`](Self::watch_exists), [`watch_children`](Self::watch_children), [`add_watch`](Self::add_watch) |
+/// | work on a subtree | [`ensure_path`](Self::ensure_path), [`create_with_parents`](Self::create_with_parents), [`walk`](Self::walk), [`delete_recursive`](Self::delete_recursive) |
+/// | send many requests at once | [`get_many`](Self::get_many), [`write_many`](Self::write_many), [`submit`](Self::submit), [`submit_all`](Self::submit_all) |
+/// | run any [operation](op), with all its options | [`call`](Self::call) |
+/// | survive a lost reply | [`create_protected`](Self::create_protected), [`delete_guaranteed`](Self::delete_guaranteed) |
+/// | get a handle with other settings | [`with_timeout`](Self::with_timeout), [`with_retry`](Self::with_retry), [`with_chroot`](Self::with_chroot) |
+/// | follow the session | [`state`](Self::state), [`subscribe`](Self::subscribe), [`add_listener`](Self::add_listener), [`session`](Self::session) |
+/// | control access | [`add_auth`](Self::add_auth), [`get_acl`](Self::get_acl), [`set_acl`](Self::set_acl) |
+/// | monitor the client | [`health`](Self::health), [`stats`](Self::stats) |
+///
+/// Locks, elections, queues and caches are in [`recipes`](crate::recipes).
+///
+/// # Handles, sessions and threads
 /// Cloning creates another handle to the same client, with the same session and the same threads.
 /// Dropping the last handle closes the session, and waits up to 1 s for the server to confirm it
 /// (on the event thread, it does not wait). To find out whether the server confirmed it, call
