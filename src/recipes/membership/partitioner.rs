@@ -78,6 +78,17 @@ use crate::recipes::membership::persistent_node::KeptNode;
 /// * To stop a [paused process](crate::recipes#what-no-recipe-can-promise). It may act once more as
 ///   the owner before it notices the loss. Its fence is smaller than the new owner's.
 ///
+/// # Rolling deployments
+/// **Each join and each leave stops the work on all items**, also on those that keep their owner.
+/// The work resumes when the party has not changed for the [settle time](Self::settle), 1 s by
+/// default, and the old owners have released their items.
+///
+/// Replacing N members one by one therefore causes up to 2N pauses. With a change every 2 s, an
+/// item has an owner about half of the time. With a change every second, it has none until the
+/// deployment ends. So replace many members at once, or shorten the settle time. If the other
+/// items must keep running, use a [`Latch`](crate::recipes::Latch) for each item instead; latches
+/// do not spread the items evenly.
+///
 /// # Coming from Kazoo
 ///
 /// | Kazoo's state | here |
