@@ -1,17 +1,18 @@
 //! A blocking, thread-based client for [Apache ZooKeeper](https://zookeeper.apache.org).
 //!
-//! ```no_run
+//! ```
+//! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, CreateMode, Version};
 //!
-//! let zk = Client::connect("zk1:2181,zk2:2181,zk3:2181")?;
+//! let zk = Client::connect(connect_string)?; // such as "zk1:2181,zk2:2181,zk3:2181"
 //! let path = zk.create("/config", "colour=red", CreateMode::Persistent)?;
-//!
-//! let (data, stat) = zk.get_data(&path)?;
-//! // Succeeds only if nobody has changed the node since it was read.
-//! zk.set_data(&path, "colour=green", stat.version)?;
 //!
 //! // Reads the data and sets a watch in one request, so no change is missed in between.
 //! let (data, stat, watch) = zk.watch_data(&path)?;
+//! assert_eq!(data, b"colour=red");
+//!
+//! // Succeeds only if nobody has changed the node since it was read.
+//! zk.set_data(&path, "colour=green", stat.version)?;
 //! if let Some(event) = watch.recv() {
 //!     println!("{:?} of {}", event.kind, event.path);
 //! }
@@ -42,6 +43,9 @@
 //! | need a lock, a leader or a queue | [`guide::tasks`], then [`recipes`] |
 //! | look for a call or an option | [`Client`], [`ClientBuilder`], [`op`], [`Error`] |
 //! | run it in production | [`guide::operating`], [`guide::monitoring`] |
+//!
+//! To run an example of the reference, paste it into a function that returns
+//! `Result<(), Box<dyn std::error::Error>>`, and set `connect_string` to your servers.
 //!
 //! # Threads and callbacks
 //!

@@ -41,7 +41,7 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// let health = zk.health();
     /// let status = if health.is_ready() { 200 } else { 503 };
     /// println!("{status} {health}");

@@ -42,7 +42,7 @@ impl Client {
     /// use zookeeper_blocking::{Client, CreateMode, op};
     ///
     /// let zk = Client::connect(connect_string)?;
-    /// # zk.ensure_path("/workers")?;
+    /// zk.ensure_path("/workers")?;
     /// let create = op::Create::new("/workers/worker-").mode(CreateMode::EphemeralSequential);
     /// let created = zk.create_protected(create)?;
     /// println!("created exactly once: {}", created.path);

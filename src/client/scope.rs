@@ -217,11 +217,13 @@ impl Client {
     /// [recipes](crate::recipes) whose own `acl` is the open one, as it is by default. The ACL must
     /// let this client create children. Nodes that exist keep their ACL.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use zookeeper_blocking::{Acl, op};
     ///
-    /// // `zk` has logged in.
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// zk.add_auth("digest", "ann:secret")?;
+    ///
     /// let create = op::Create::new("/app/keys/signing").acl([Acl::creator_all()]);
     /// zk.with_parent_acl([Acl::creator_all()]).create_with_parents(create)?;
     /// # Ok::<(), zookeeper_blocking::Error>(())
@@ -263,13 +265,16 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # for n in 0..1_000 { zk.ensure_path(&format!("/config/part-{n}"))?; }
     /// use zookeeper_blocking::op;
+    ///
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// for n in 0..100 {
+    ///     zk.ensure_path(&format!("/config/part-{n}"))?;
+    /// }
     ///
     /// // Readers wait for /config/ready, and must find all parts once it exists.
     /// let pipeline = zk.pipeline();
-    /// let parts: Vec<_> = (0..1_000)
+    /// let parts: Vec<_> = (0..100)
     ///     .map(|n| pipeline.submit(op::SetData::new(format!("/config/part-{n}"), "new")))
     ///     .collect::<Result<_, _>>()?;
     /// let ready = pipeline.submit(op::Create::new("/config/ready"))?;

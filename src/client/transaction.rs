@@ -31,9 +31,10 @@ use crate::proto::stat::Stat;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-/// # zk.ensure_path("/old")?;
 /// use zookeeper_blocking::Version;
+///
+/// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+/// zk.ensure_path("/old")?;
 ///
 /// // Renames a node, provided that nobody has changed it since it was read.
 /// let (data, stat) = zk.get_data("/old")?;

@@ -10,9 +10,12 @@ use super::jute::{DecodeError, Reader, text};
 /// A list of 10,000 names takes two allocations. A `Vec<String>` takes 10,000, which costs more
 /// time than the rest of the call. If you need a `Vec<String>`, use `Vec::from`.
 ///
-/// ```no_run
-/// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use zookeeper_blocking::op;
+///
+/// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+/// zk.ensure_path("/jobs/resize")?;
 ///
 /// let mut jobs = zk.call(op::GetChildren::new("/jobs"))?;
 /// jobs.sort();

@@ -78,15 +78,16 @@
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-//! # use std::time::Duration;
-//! # use zookeeper_blocking::{Client, RecipeError, recipes::Lock};
-//! # let zk = Client::connect(connect_string)?;
+//! use std::time::Duration;
+//! use zookeeper_blocking::{Client, RecipeError, recipes::Lock};
+//!
+//! let zk = Client::connect(connect_string)?;
 //! match Lock::new(&zk, "/app/lock")?.acquire_timeout(Duration::from_secs(5)) {
 //!     Ok(guard) => guard.release()?,
 //!     Err(error) if error.is_connection() => eprintln!("ZooKeeper is unreachable: {error}"),
 //!     Err(error) => match error.recipe() {
 //!         Some(RecipeError::TimedOut { .. }) => eprintln!("busy: {error}"),
-//!         _ => return Err(error),
+//!         _ => return Err(error.into()),
 //!     },
 //! }
 //! # Ok::<(), zookeeper_blocking::Error>(())

@@ -43,9 +43,10 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # zk.ensure_path("/jobs")?;
     /// use zookeeper_blocking::{CreateMode, op};
+    ///
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// zk.ensure_path("/jobs")?;
     ///
     /// let names = (0..1_000).map(|n| format!("/jobs/job-{n}"));
     /// for created in zk.submit_all(names.map(|path| op::Create::new(path).data("new")))? {
@@ -126,7 +127,7 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// for (path, read) in ["/a", "/b"].iter().zip(zk.get_many(["/a", "/b"])?) {
     ///     match read {
     ///         Ok((data, stat)) => println!("{path}: {} bytes, version {}", data.len(), stat.version),

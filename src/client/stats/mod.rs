@@ -101,7 +101,7 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// zk.get_data("/")?;
     /// let stats = zk.stats();
     /// let reads = &stats.operations["get_data"];

@@ -56,10 +56,11 @@ use crate::recipes::lock::guard::Hold;
 ///
 /// let zk = Client::connect(connect_string)?;
 /// let barrier = DoubleBarrier::new(&zk, "/app/round", 3)?;
-/// # for _ in 0..2 {
-/// #     let other = barrier.clone();
-/// #     std::thread::spawn(move || other.enter()?.leave());
-/// # }
+/// // The threads stand for two other processes.
+/// for _ in 0..2 {
+///     let other = barrier.clone();
+///     std::thread::spawn(move || other.enter()?.leave());
+/// }
 /// let inside = barrier.enter()?;
 /// // Compute.
 /// inside.leave()?;

@@ -12,8 +12,9 @@
 //! let zk = Client::connect(connect_string)?;
 //! let barrier = Barrier::new(&zk, "/app/barrier")?;
 //! barrier.create()?;
-//! # barrier.remove()?;
-//! // Elsewhere, until somebody calls `barrier.remove()`:
+//! // The thread stands for another process.
+//! let other = barrier.clone();
+//! std::thread::spawn(move || other.remove());
 //! barrier.wait()?;
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```

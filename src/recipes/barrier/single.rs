@@ -29,8 +29,9 @@ use crate::recipes::common::target::Target;
 /// let zk = Client::connect(connect_string)?;
 /// let barrier = Barrier::new(&zk, "/app/barrier")?;
 /// barrier.create()?;
-/// # barrier.remove()?;
-/// // Elsewhere, until somebody calls `barrier.remove()`:
+/// // The thread stands for another process.
+/// let other = barrier.clone();
+/// std::thread::spawn(move || other.remove());
 /// barrier.wait_timeout(Duration::from_secs(3600))?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```

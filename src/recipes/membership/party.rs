@@ -134,7 +134,7 @@ pub struct Party {
 /// let party = ShallowParty::new(&zk, "/app/party", "worker 7")?;
 /// let membership = party.join()?;
 /// println!("{:?}", party.members()?);
-/// # membership.leave()?;
+/// membership.leave()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 #[derive(Clone)]

@@ -103,8 +103,10 @@ impl LockingQueue {
     ///     &zk, "/app/reminders", "/app/reminders-held", QueueKind::Delay,
     /// )?;
     /// reminders.put(Item::new("tea is ready").delay(Duration::from_secs(180)))?;
-    /// # reminders.put("coffee is ready")?;
-    /// reminders.get_timeout(Duration::from_secs(200))?.consume()?;
+    /// reminders.put("coffee is ready")?;
+    /// let due = reminders.get()?;
+    /// assert_eq!(due.data(), b"coffee is ready");
+    /// due.consume()?;
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///
@@ -273,7 +275,9 @@ impl LockingQueue {
     /// let pool = queue
     ///     .consumer_pool(8, |item| std::str::from_utf8(item.data()).map(|job| println!("{job}")))
     ///     .start()?;
-    /// # while queue.count()? > 0 {}
+    /// while queue.count()? > 0 {
+    ///     std::thread::sleep(std::time::Duration::from_millis(10));
+    /// }
     /// pool.close()?;
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```

@@ -83,11 +83,10 @@ pub fn from_text<T: FromStr<Err: Display>>(bytes: &[u8]) -> Result<T, String> {
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::collections::BTreeMap;
-/// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_json}};
+/// use zookeeper_blocking::{Client, op, recipes::{Configuration, value::from_json}};
 ///
 /// let zk = Client::connect(connect_string)?;
-/// # use zookeeper_blocking::op;
-/// # zk.create_with_parents(op::Create::new("/app/limits").data(r#"{"upload": 7}"#))?;
+/// zk.create_with_parents(op::Create::new("/app/limits").data(r#"{"upload": 7}"#))?;
 /// let limits = Configuration::<BTreeMap<String, u32>>::open(&zk, "/app/limits", from_json)?;
 /// println!("{:?}", limits.get().get("upload"));
 /// # Ok::<(), zookeeper_blocking::Error>(())

@@ -25,11 +25,10 @@ use crate::recipes::watch::subscription::Subscription;
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::net::SocketAddr;
-/// use zookeeper_blocking::{Client, recipes::{Configuration, value::from_text}};
+/// use zookeeper_blocking::{Client, op, recipes::{Configuration, value::from_text}};
 ///
 /// let zk = Client::connect(connect_string)?;
-/// # use zookeeper_blocking::op;
-/// # zk.create_with_parents(op::Create::new("/app/database").data("10.0.0.9:5432"))?;
+/// zk.create_with_parents(op::Create::new("/app/database").data("10.0.0.9:5432"))?;
 /// let database = Configuration::<SocketAddr>::open(&zk, "/app/database", from_text)?;
 /// println!("connecting to {}", database.get());
 /// # Ok::<(), zookeeper_blocking::Error>(())

@@ -170,8 +170,9 @@ impl<T> Modeled<T> {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
     /// use zookeeper_blocking::recipes::{Election, Modeled, value::Codec};
+    ///
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
     ///
     /// let database: Modeled<String> = Modeled::new(&zk, "/app/database", Codec::text())?;
     /// let leadership = Election::new(&zk, "/app/leader")?.campaign()?;

@@ -9,7 +9,8 @@
 //!
 //! let zk = Client::connect(connect_string)?;
 //! // A callback:
-//! let subscription = DataWatch::new(&zk, "/app/colour")?.on_change(|node| println!("{node:?}"))?;
+//! let colour = DataWatch::new(&zk, "/app/colour")?;
+//! let _subscription = colour.on_change(|node| println!("{node:?}"))?;
 //! // Or a thread that waits:
 //! let workers = ChildrenWatch::new(&zk, "/app/workers")?;
 //! loop {
@@ -19,7 +20,6 @@
 //!     }
 //!     # break;
 //! }
-//! # drop(subscription);
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!

@@ -27,8 +27,8 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # zk.ensure_path("/app/servers/h7")?;
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// zk.ensure_path("/app/servers/h7")?;
     /// for node in zk.walk("/app") {
     ///     let (path, data, stat) = node?;
     ///     println!("{path}: {} bytes, version {}", data.len(), stat.version);
@@ -75,8 +75,8 @@ impl Client {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # zk.ensure_path("/app/servers/h7")?;
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// zk.ensure_path("/app/servers/h7")?;
     /// for (name, data, _) in zk.get_children_with_data("/app/servers")? {
     ///     println!("{name}: {}", String::from_utf8_lossy(&data));
     /// }

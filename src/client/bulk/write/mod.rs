@@ -41,11 +41,16 @@ impl Client {
     /// request. On that handle, if an operation is lost or cannot be sent, all later operations
     /// fail too.
     ///
-    /// ```no_run
-    /// # let zk = zookeeper_blocking::Client::connect("localhost:2181")?;
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
     /// use zookeeper_blocking::{TransactionOp, op};
     ///
-    /// let users = (0..100_000).map(|n| op::Create::new(format!("/users/{n}")).data("new"));
+    /// let zk = zookeeper_blocking::Client::connect(connect_string)?;
+    /// for path in ["/users", "/config/current", "/config/old"] {
+    ///     zk.ensure_path(path)?;
+    /// }
+    ///
+    /// let users = (0..1_000).map(|n| op::Create::new(format!("/users/{n}")).data("new"));
     /// for error in zk.write_many(users).into_iter().filter_map(Result::err) {
     ///     eprintln!("{error}"); // create /users/17: node exists
     /// }
@@ -56,7 +61,7 @@ impl Client {
     ///     op::SetData::new("/config/current", "new").into(),
     ///     op::Delete::new("/config/old").into(),
     /// ];
-    /// let results = zk.write_many(ops);
+    /// assert!(zk.write_many(ops).iter().all(Result::is_ok));
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
     ///

@@ -45,7 +45,9 @@ use crate::recipes::queue::{LockingQueue, Queue};
 ///     .error_mode(ErrorMode::Delete)
 ///     .on_error(|error| eprintln!("{error}"))
 ///     .start()?;
-/// # while queue.count()? > 0 {}
+/// while queue.count()? > 0 {
+///     std::thread::sleep(std::time::Duration::from_millis(10));
+/// }
 /// consumer.close()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
