@@ -71,7 +71,7 @@
 //! | `gssapi` | SASL with Kerberos | libloading; the system's Kerberos library, loaded on first use |
 //! | `serde` | JSON values in [configurations](recipes::Configuration) and [typed nodes](recipes::Modeled) | serde, serde_json |
 //! | `metrics`, `tracing` | a [`Monitor`] for the crate of that name | that crate |
-//! | `testing` | a server in the process, for tests and development | none |
+//! | `testing` | a server in the process, for tests and development | rustix |
 //!
 #![cfg_attr(
     all(feature = "tls", feature = "sasl", feature = "gssapi"),
@@ -79,7 +79,7 @@
 )]
 #![cfg_attr(
     not(all(feature = "tls", feature = "sasl", feature = "gssapi")),
-    doc = "The page `guide::security` explains the first four. It appears in `cargo doc --all-features`."
+    doc = "The page `guide::security` explains the first four. It appears with the features `tls`, `sasl` and `gssapi`."
 )]
 //!
 //! The crate needs Rust 1.85 or later. [`guide::compatibility`] lists the servers that it works with.

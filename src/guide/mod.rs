@@ -51,10 +51,10 @@ page!(why, "why.md");
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 page!(security, "security.md");
 #[cfg(not(all(feature = "tls", feature = "sasl", feature = "gssapi")))]
-/// Security. To read this page, run `cargo doc --all-features`, or open `src/guide/security.md`.
+/// Security. Enable the features `tls`, `sasl` and `gssapi`, or open `src/guide/security.md`.
 pub mod security {}
 #[cfg(feature = "testing")]
 page!(testing, "testing.md");
 #[cfg(not(feature = "testing"))]
-/// Testing. To read this page, run `cargo doc --all-features`, or open `src/guide/testing.md`.
+/// Testing. Enable the feature `testing`, or open `src/guide/testing.md`.
 pub mod testing {}
