@@ -1,4 +1,4 @@
-//! The constructors of `Configuration` in the first release.
+//! The constructors of `Configuration` in release ea59663.
 
 use crate::io::logging::client_log;
 use crate::recipes::value::Codec;

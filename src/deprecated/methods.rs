@@ -1,4 +1,4 @@
-//! Methods of the first release that were renamed, or that had a timeout of their own.
+//! Methods of release ea59663 that were renamed, or that had a timeout of their own.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};

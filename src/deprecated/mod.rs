@@ -1,4 +1,4 @@
-//! The names of the first release (commit ea59663) that the API has since replaced.
+//! The names of release ea59663 that the API has since replaced.
 //!
 //! They are hidden from the documentation, and forward to the current API. Each behaves as it did
 //! in that release. [`guide::upgrading`](crate::guide::upgrading) lists what cannot be kept, and
@@ -34,7 +34,7 @@ fn deadline(timeout: Duration) -> Deadline {
     Deadline::after(timeout)
 }
 
-/// Converts a recipe's timeout to `Error::Timeout`, which the first release returned for it.
+/// Converts a recipe's timeout to `Error::Timeout`, which release ea59663 returned for it.
 fn to_legacy_timeout(error: Error) -> Error {
     match error {
         Error::Recipe { why: RecipeError::TimedOut { .. }, at } => {

@@ -1,4 +1,4 @@
-//! The types that the first release had directly in `recipes`.
+//! The types that release ea59663 had directly in `recipes`.
 //!
 //! The types that moved into a family are re-exported, although a re-export cannot warn. A
 //! deprecated alias would be a second item, and so be ambiguous in a program that imports both

@@ -1,4 +1,4 @@
-//! The methods that `Queue`, `LockingQueue` and `HeldItem` had in the first release.
+//! The methods that `Queue`, `LockingQueue` and `HeldItem` had in release ea59663.
 
 use std::time::{Duration, SystemTime};
 

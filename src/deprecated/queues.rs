@@ -1,4 +1,4 @@
-//! The first release's queues with delays or ids. Each wraps a `Queue` or a `LockingQueue`.
+//! Release ea59663's queues with delays or ids. Each wraps a `Queue` or a `LockingQueue`.
 
 use std::error::Error as StdError;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The first release's `QueueSharder`: several queues below one path, and more when they get long.
+//! Release ea59663's `QueueSharder`: several queues below one path, and more when they get long.
 //!
 //! ```text
 //! <path>/queue-<uuid>                         persistent: a shard, which is a queue <leader

@@ -1,4 +1,4 @@
-//! Implementations of standard traits that programs of the first release rely on.
+//! Implementations of standard traits that programs of release ea59663 rely on.
 
 use std::borrow::Cow;
 use std::collections::{BinaryHeap, VecDeque};
@@ -14,7 +14,7 @@ impl RefUnwindSafe for StateEvents {}
 impl UnwindSafe for CacheEvents {}
 impl RefUnwindSafe for CacheEvents {}
 
-/// The first release took credentials as `impl Into<Vec<u8>>`, so `Secret` converts from the
+/// Release ea59663 took credentials as `impl Into<Vec<u8>>`, so `Secret` converts from the
 /// remaining types of `std` that implement it.
 macro_rules! secret_from {
     ($($bytes:ty),*) => {$(
