@@ -154,7 +154,12 @@ impl Read for DeadlineSocket<'_> {
         if left.is_zero() {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        self.socket.set_read_timeout(Some(left))?;
+        match self.socket.set_read_timeout(Some(left)) {
+            // macOS refuses socket options after a reset. The read cannot block then, and returns
+            // the remaining bytes or the reset.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+            result => result?,
+        }
         self.socket.read(into).map_err(|error| match error.kind() {
             // A blocking socket reports its timeout as `WouldBlock`.
             io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
