@@ -142,7 +142,7 @@ impl Glob {
         let parsed = Arc::new(parsed);
         let history = History::new(parsed.clone(), root.clone());
         let tree = Arc::new(Waitable::new(Tree::with_history(history)));
-        let task = TreeSync::start(client, &root, tree.clone(), Some(parsed), is_awaited)?;
+        let task = TreeSync::start(client, &root, tree.clone(), Some(parsed), None, is_awaited)?;
         let target = Target::of(client.clone(), root, [].into());
         Ok(Self { target, tree, pattern: pattern.into(), _task: task })
     }

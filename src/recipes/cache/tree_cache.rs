@@ -20,7 +20,8 @@ use crate::recipes::common::waitable::Waitable;
 use crate::recipes::watch::snapshot::NodeData;
 
 /// A node and everything below it, kept in memory and up to date. This is Curator's `CuratorCache`
-/// and Kazoo's `TreeCache`.
+/// and Kazoo's `TreeCache`. To keep only the upper levels, as a `PathChildrenCache` does, use
+/// [`open_with_depth`](Self::open_with_depth).
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -116,21 +117,53 @@ impl Cache {
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, [`Error::Closed`].
     pub fn start(client: &Client, path: &str) -> Result<Self> {
-        path::validate(path).map_err(|why| Error::invalid("start", path, why))?;
-        Self::launch(client, path, false)
+        Self::launch(client, path, None, false)
+    }
+
+    /// Like [`open`](Self::open), but keeps only the nodes up to `max_depth` levels below `path`: 0
+    /// is that node alone, and 1 adds its children.
+    ///
+    /// Deeper nodes are neither read nor listed, so [`children`](Self::children) is empty for the
+    /// last level. The server still sends a watch event when a deeper node changes, which the cache
+    /// discards. On [servers without persistent watches](Self#servers-without-persistent-watches),
+    /// each comparison reads the data of the last level again, however large it is.
+    ///
+    /// # Errors
+    /// See [`open`](Self::open).
+    #[doc(alias("setMaxDepth", "max_depth"))]
+    pub fn open_with_depth(client: &Client, path: &str, max_depth: usize) -> Result<Self> {
+        Self::launch(client, path, Some(max_depth), true)?.filled(client.call_deadline())
+    }
+
+    /// Like [`start`](Self::start), with the limit of [`open_with_depth`](Self::open_with_depth).
+    ///
+    /// # Errors
+    /// See [`start`](Self::start).
+    pub fn start_with_depth(client: &Client, path: &str, max_depth: usize) -> Result<Self> {
+        Self::launch(client, path, Some(max_depth), false)
     }
 
     pub(crate) fn open_until(client: &Client, path: &str, deadline: Deadline) -> Result<Self> {
-        path::validate(path).map_err(|why| Error::invalid("open", path, why))?;
-        let cache = Self::launch(client, path, true)?;
-        cache.target.run(deadline, "open", |call| cache.tree.wait_filled(call))?;
-        Ok(cache)
+        Self::launch(client, path, None, true)?.filled(deadline)
     }
 
-    fn launch(client: &Client, path: &str, is_awaited: bool) -> Result<Self> {
+    fn filled(self, deadline: Deadline) -> Result<Self> {
+        self.target.run(deadline, "open", |call| self.tree.wait_filled(call))?;
+        Ok(self)
+    }
+
+    fn launch(
+        client: &Client,
+        path: &str,
+        max_depth: Option<usize>,
+        is_awaited: bool,
+    ) -> Result<Self> {
+        let op = if is_awaited { "open" } else { "start" };
+        path::validate(path).map_err(|why| Error::invalid(op, path, why))?;
         let target = Target::of(client.clone(), path.into(), [].into());
         let tree = Arc::new(Waitable::new(Tree::default()));
-        let task = TreeSync::start(client, &target.path, tree.clone(), None, is_awaited)?;
+        let task =
+            TreeSync::start(client, &target.path, tree.clone(), None, max_depth, is_awaited)?;
         Ok(Self { target, tree, _task: task })
     }
 

@@ -62,6 +62,8 @@ pub(crate) struct TreeSync {
     client: Client,
     root: Arc<str>,
     pattern: Option<Arc<GlobPattern>>,
+    /// How many levels below the root are read. `None` means all.
+    max_depth: Option<usize>,
     /// The highest zxid in the stats that this session has read.
     seen_zxid: Cell<i64>,
     /// The bytes of the listed names that cannot match the pattern, since the last comparison
@@ -196,6 +198,7 @@ impl TreeSync {
         root: &Arc<str>,
         tree: Arc<Waitable<Tree>>,
         pattern: Option<Arc<GlobPattern>>,
+        max_depth: Option<usize>,
         is_awaited: bool,
     ) -> Result<Arc<TaskHandle>> {
         let sync = Self {
@@ -203,6 +206,7 @@ impl TreeSync {
             client: client.non_owning(),
             root: root.clone(),
             pattern,
+            max_depth,
             seen_zxid: Cell::new(0),
             unmatched_bytes: Cell::new(0),
             root_access: Cell::new(if is_awaited {
@@ -265,11 +269,24 @@ impl TreeSync {
     /// Whether the node is to be read.
     fn is_relevant(&self, path: &str) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| pattern.is_relevant(path))
+            && self.max_depth.is_none_or(|max| self.depth(path) <= max)
     }
 
     /// Whether nodes below this one may have to be read.
     fn may_match_below(&self, path: &str) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| pattern.may_match_below(path))
+            && !self.is_at_max_depth(path)
+    }
+
+    /// Whether the node's children must not be listed.
+    fn is_at_max_depth(&self, path: &str) -> bool {
+        self.max_depth.is_some_and(|max| self.depth(path) >= max)
+    }
+
+    /// Returns how many levels the node is below the root.
+    fn depth(&self, path: &str) -> usize {
+        let below_root = path.strip_prefix(&*self.root).unwrap_or_default();
+        below_root.split('/').filter(|name| !name.is_empty()).count()
     }
 
     /// Stores the data of a node.

@@ -4,7 +4,8 @@
 //! [`PersistentWatch::plan_comparison`] compares every node with the server. It reads the data of
 //! most nodes, because dozens of reads fit into one request, and the stat shows whether there are
 //! children to list. A node that is known to have much data is listed instead: that small reply has
-//! the stat too, and the data is read only if it has changed.
+//! the stat too, and the data is read only if it has changed. At the limit of depth, where nothing
+//! is listed, a read of the ACL returns that stat.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::successors;
@@ -21,6 +22,7 @@ use crate::client::watch::Watch;
 use crate::error::Result;
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::path;
+use crate::proto::acl::Acl;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
@@ -38,7 +40,9 @@ pub(super) struct PersistentWatch {
 struct ReadPlan {
     /// The large nodes of the current level, which are listed before their data is read.
     large_nodes: PathList,
-    /// The listed nodes whose data has changed.
+    /// The large nodes at the limit of depth, whose stat is read before their data.
+    large_leaves: PathList,
+    /// The large nodes whose data has changed.
     outdated_nodes: PathList,
     /// The small nodes of the current level, whose data is read first.
     small_nodes: PathList,
@@ -75,6 +79,7 @@ enum ReadPass {
         descends: bool,
     },
     Compare(BatchedReads<(Vec<u8>, Stat)>),
+    Stats(BatchedReads<(Vec<Acl>, Stat)>),
     Names(BatchedReads<ChildNames>),
 }
 
@@ -137,6 +142,9 @@ impl ReadPass {
         let lists = |call: &Call<'_>, batch: &[Arc<str>]| {
             call.submit_all(session, batch.iter().map(|path| op::GetChildrenWithStat::new(&**path)))
         };
+        let stats = |call: &Call<'_>, batch: &[Arc<str>]| {
+            call.submit_all(session, batch.iter().map(|path| op::GetAcl::new(&**path)))
+        };
         match self {
             Self::List { reads, descends } => reads.run(sync, turn, lists, |tree, node_replies| {
                 plan.apply_lists(sync, tree, node_replies, *descends);
@@ -150,6 +158,8 @@ impl ReadPass {
             }
             Self::Compare(reads) => reads
                 .run(sync, turn, data, |tree, node_replies| plan.compare(sync, tree, node_replies)),
+            Self::Stats(reads) => reads
+                .run(sync, turn, stats, |tree, node_replies| plan.apply_stats(tree, node_replies)),
             Self::Names(reads) => reads.run(sync, turn, names, |tree, node_replies| {
                 plan.apply_names(sync, tree, node_replies)
             }),
@@ -161,6 +171,8 @@ impl ReadPlan {
     fn next_pass(&mut self, sync: &TreeSync) -> Option<ReadPass> {
         if !self.large_nodes.is_empty() {
             Some(ReadPass::List { reads: BatchedReads::of(&mut self.large_nodes), descends: true })
+        } else if !self.large_leaves.is_empty() {
+            Some(ReadPass::Stats(BatchedReads::of(&mut self.large_leaves)))
         } else if !self.outdated_nodes.is_empty() {
             Some(ReadPass::Data {
                 reads: BatchedReads::of(&mut self.outdated_nodes),
@@ -172,7 +184,9 @@ impl ReadPlan {
             Some(ReadPass::Names(BatchedReads::of(&mut self.small_parents)))
         } else if !self.next_level.is_empty() {
             let (large, small) = sync.split_by_size(take(&mut self.next_level));
-            self.large_nodes = large;
+            let (leaves, others) = large.into_iter().partition(|path| sync.is_at_max_depth(path));
+            self.large_leaves = leaves;
+            self.large_nodes = others;
             self.small_nodes = small;
             self.next_pass(sync)
         } else if !self.changed_nodes.is_empty() {
@@ -208,6 +222,21 @@ impl ReadPlan {
                 self.next_level.extend(sync.relevant_children(&path, &names));
             }
             if !tree.has_same_data(&path, &stat) {
+                self.outdated_nodes.push(path);
+            }
+        }
+    }
+
+    fn apply_stats(&mut self, tree: &mut Tree, node_replies: NodeReplies<(Vec<Acl>, Stat)>) {
+        for (path, reply) in node_replies {
+            let Some((_, stat)) = reply else {
+                tree.remove(&path);
+                continue;
+            };
+            // A new ACL may let this client read the ACL, but not the data.
+            let has_same_acl =
+                tree.nodes.get(&path).is_some_and(|node| node.stat().aversion == stat.aversion);
+            if !has_same_acl || !tree.has_same_data(&path, &stat) {
                 self.outdated_nodes.push(path);
             }
         }
@@ -249,7 +278,7 @@ impl ReadPlan {
                 tree.remove_subtree(&path);
                 continue;
             };
-            if stat.num_children > 0 {
+            if stat.num_children > 0 && !sync.is_at_max_depth(&path) {
                 self.small_parents.push(path.clone());
             } else if known.may_have_children {
                 tree.retain_children(&path, &ChildNames::default());
