@@ -5,6 +5,7 @@
 //! lock here, unless it has to wait for an in-flight permit.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -61,6 +62,8 @@ pub(crate) struct Shared {
     pub(crate) tasks: TaskQueue,
     pub(crate) connect_hooks: ConnectHooks,
     pub(crate) registry: Registry,
+    /// The paths on which a lock has warned of another library's nodes.
+    pub(crate) warned_lock_paths: Mutex<BTreeSet<String>>,
     created_at: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
@@ -140,6 +143,7 @@ impl Shared {
             tasks: TaskQueue::default(),
             connect_hooks: ConnectHooks::default(),
             registry: Registry::default(),
+            warned_lock_paths: Mutex::default(),
             created_at: Instant::now(),
             in_flight_limit,
             security,

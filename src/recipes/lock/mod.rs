@@ -67,9 +67,11 @@
 //! | [`Semaphore`] | `<32 hex>` | `leases/_c_<uuid>-lease-<10 digits>` |
 //! | [`DelayedLock`] | a [`Lock`]'s nodes, and `lock-delay` | the same |
 //!
-//! In either style, the nodes of Kazoo, Curator and Go's `zk.Lock` are contenders too.
+//! Other libraries wait only for nodes with their own names: see
+//! [Sharing a path](crate::guide::coming_from#sharing-a-path).
 
 pub(crate) mod delayed;
+mod foreign_nodes;
 pub(crate) mod guard;
 mod hand_over;
 mod look_ahead;

@@ -27,6 +27,7 @@ use crate::recipes::common::children::{self, Child};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode};
 use crate::recipes::common::target::Target;
+use crate::recipes::lock::foreign_nodes;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
 use crate::recipes::lock::look_ahead::{WaitOutcome, Waiter, list_contenders};
@@ -192,7 +193,10 @@ impl LockQueue {
             |children: &ChildNames| !who_holds::has_contender(children, self.role.rivals());
         let list = || call.read(session, op::GetChildren::new(self.path()));
         match call.read_with_sync_fallback(session, is_free, list) {
-            Ok(children) if !is_free(&children) => call.check_may_wait(),
+            Ok(children) if !is_free(&children) => {
+                self.warn_of_foreign_nodes(&children, None);
+                call.check_may_wait()
+            }
             Err(error) if !error.is_no_node() => Err(error),
             _ => Ok(()),
         }
@@ -253,6 +257,7 @@ impl LockQueue {
         call: &Call<'_>,
     ) -> Result<AcquireStep> {
         let own = hold.own_node().name();
+        self.warn_of_foreign_nodes(&children, Some(own));
         let rivals = self.role.rivals();
         match who_holds::decide(&children, own, rivals, 1) {
             LockDecision::Held => Ok(AcquireStep::Claim),
@@ -271,6 +276,10 @@ impl LockQueue {
                 Ok(AcquireStep::StartOver)
             }
         }
+    }
+
+    fn warn_of_foreign_nodes(&self, children: &ChildNames, own_name: Option<&str>) {
+        foreign_nodes::warn_once(&self.target, children, self.role.name_mark(self.style), own_name);
     }
 
     /// Waits until `predecessor` hands the lock over or may have left. A `try_` call does not wait:

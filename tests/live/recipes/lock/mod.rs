@@ -2,6 +2,7 @@
 
 mod basics;
 mod delayed;
+mod foreign_nodes;
 mod hand_over;
 mod kinds;
 mod loss;
