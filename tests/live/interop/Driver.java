@@ -37,8 +37,11 @@ import org.apache.curator.framework.recipes.leader.LeaderLatchListener;
 import org.apache.curator.framework.recipes.leader.LeaderSelector;
 import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
 import org.apache.curator.framework.recipes.leader.Participant;
+import org.apache.curator.framework.recipes.locks.InterProcessLock;
+import org.apache.curator.framework.recipes.locks.InterProcessMultiLock;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
+import org.apache.curator.framework.recipes.locks.InterProcessSemaphoreMutex;
 import org.apache.curator.framework.recipes.locks.InterProcessSemaphoreV2;
 import org.apache.curator.framework.recipes.locks.Lease;
 import org.apache.curator.framework.recipes.locks.Revoker;
@@ -182,6 +185,8 @@ public class Driver {
                 return number(new DistributedAtomicLong(zk, path, RETRY), Long::valueOf);
             case "member":
                 return member(new GroupMember(zk, path, words[2], bytes(words[3])));
+            case "multi":
+                return lock(new InterProcessMultiLock(zk, List.of(path, path + "-other")));
             case "mutex":
                 return mutex(zk, new InterProcessMutex(zk, path) {
                     @Override
@@ -198,6 +203,8 @@ public class Driver {
                 return selector(zk, path, words[2]);
             case "semaphore":
                 return semaphore(new InterProcessSemaphoreV2(zk, path, Integer.parseInt(words[2])));
+            case "semaphore_mutex":
+                return lock(new InterProcessSemaphoreMutex(zk, path));
             case "simple":
                 return simple(new SimpleDistributedQueue(zk, path));
             default:
@@ -347,6 +354,12 @@ public class Driver {
                 "leader", words -> latch.getLeader().getId(),
                 "leads", words -> latch.hasLeadership(),
                 "participants", words -> participants(latch.getParticipants()));
+    }
+
+    static Map<String, Verb> lock(InterProcessLock lock) {
+        return Map.of(
+                "release", done(words -> lock.release()),
+                "try", words -> lock.acquire(ms(words[0]), TimeUnit.MILLISECONDS));
     }
 
     static Map<String, Verb> member(GroupMember member) {

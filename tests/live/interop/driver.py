@@ -133,6 +133,7 @@ VERBS = {
     "holds": lambda zk, name: made[name].holds_lock(),
     "is_inside": lambda zk, name: made[name].participating,
     "join": lambda zk, name: made[name].join(),
+    "leads": lambda zk, name: made[name].lock.is_acquired,
     "lease": lease,
     "leave": lambda zk, name: made[name].leave(),
     "len": lambda zk, name: len(made[name]),

@@ -1,5 +1,6 @@
-//! Recipes shared with real Kazoo and Curator clients, which run in processes of their own.
+//! Recipes shared with other client libraries, which run in processes of their own.
 
+mod both_orders;
 mod curator;
 mod curator_discovery;
 mod curator_leaders;
@@ -17,5 +18,7 @@ mod kazoo_members;
 mod kazoo_partitions;
 mod kazoo_queues;
 mod killed;
+mod rust_crates;
 mod session;
+mod shared_paths;
 mod victim;
