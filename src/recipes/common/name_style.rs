@@ -7,11 +7,12 @@ use crate::client::protected::{curator_name, unique_bits};
 /// Choose the style of the other clients that use the path. In either style, this crate's locks and
 /// elections recognise the nodes of Kazoo, Curator and Go. The other libraries recognise fewer
 /// names: Curator recognises only its own names, and Kazoo recognises Curator's names only with
-/// `extra_lock_patterns=["-lock-"]`.
+/// `extra_lock_patterns=["-lock-"]`. See
+/// [Sharing a path](crate::guide::coming_from#sharing-a-path).
 ///
 /// | recipe | Kazoo | Curator | what else changes |
 /// |---|---|---|---|
-/// | [`Lock`](crate::recipes::Lock) | `Lock` | `InterProcessMutex`; also Go's `zk.Lock` | nothing |
+/// | [`Lock`](crate::recipes::Lock) | `Lock` | `InterProcessMutex`, `LeaderSelector`; also Go's `zk.Lock` | nothing |
 /// | [`ReadLock`](crate::recipes::ReadLock), [`WriteLock`](crate::recipes::WriteLock) | `ReadLock`, `WriteLock` | `InterProcessReadWriteLock` | nothing |
 /// | [`Election`](crate::recipes::Election) | `Election` | `LeaderLatch` | nothing |
 /// | [`Semaphore`](crate::recipes::Semaphore) | `Semaphore` | `InterProcessSemaphoreV2` | where the leases are; the maximum is not stored. All clients need the same style |

@@ -115,7 +115,8 @@ pub use observer::Observer;
 /// Programs with Kazoo's `Election` can take part. With [`NameStyle::Curator`], programs with
 /// Curator's `LeaderLatch` can take part. (Curator's `LeaderSelector` uses the nodes of a mutex. To
 /// share a path with it, use a [`Lock`](crate::recipes::Lock) in Curator's style.) Kazoo does not
-/// report to its leaders that their session has expired, so they continue to lead.
+/// report to its leaders that their session has expired, so they continue to lead. For other
+/// libraries, see [Sharing a path](crate::guide::coming_from#sharing-a-path).
 ///
 /// # Cost
 ///

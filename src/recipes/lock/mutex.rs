@@ -18,13 +18,13 @@ use crate::recipes::lock::role::ContenderRole;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use zookeeper_blocking::{Client, recipes::Lock};
+/// use zookeeper_blocking::{Client, Version, recipes::Lock};
 ///
 /// let zk = Client::connect(connect_string)?;
+/// zk.ensure_path("/app/state")?;
 /// let lock = Lock::new(&zk, "/app/lock")?.identifier("worker 7");
 /// let guard = lock.acquire()?;
-/// # zk.create("/app/state", "", zookeeper_blocking::CreateMode::Persistent)?;
-/// guard.transaction().set_data("/app/state", "mine", zookeeper_blocking::Version::Any).commit()?;
+/// guard.transaction().set_data("/app/state", "mine", Version::Any).commit()?;
 /// guard.release()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
@@ -56,8 +56,13 @@ use crate::recipes::lock::role::ContenderRole;
 /// <path>/_c_<uuid>-lock-<10 digits>             the same in Curator's style
 /// ```
 ///
-/// The node with the lowest number holds the lock. In either style, the nodes of Kazoo, Curator and
-/// Go's `zk.Lock` are contenders too.
+/// The node with the lowest number holds the lock.
+///
+/// # Other clients
+/// In either style, this lock waits for the nodes of Kazoo, Curator and Go's `zk.Lock`. The reverse
+/// does not hold: Curator takes a lock that is held in the default style. Choose the
+/// [`name_style`](Self::name_style) by the table in
+/// [Sharing a path](crate::guide::coming_from#sharing-a-path).
 #[derive(Clone, Debug)]
 #[doc(alias = "InterProcessMutex")]
 pub struct Lock(LockQueue);

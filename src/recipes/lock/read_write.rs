@@ -35,7 +35,7 @@ use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 /// use zookeeper_blocking::{Client, recipes::ReadLock};
 ///
 /// let zk = Client::connect(connect_string)?;
-/// # zk.create_with_parents(zookeeper_blocking::op::Create::new("/app/table"))?;
+/// zk.ensure_path("/app/table")?;
 /// let table = ReadLock::new(&zk, "/app/table-lock")?;
 /// let guard = table.acquire()?;
 /// println!("{:?}", zk.get_children("/app/table")?);
@@ -58,7 +58,8 @@ use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 /// <path>/<32 hex>__lock__<10 digits>      a writer        Curator: _c_<uuid>-__WRIT__<10 digits>
 /// ```
 ///
-/// In either style, the readers and writers of Kazoo and Curator are contenders too.
+/// Kazoo and Curator wait only for nodes in their own style, and a downgrade in Curator 5.4 lets a
+/// waiting writer in: see [Sharing a path](crate::guide::coming_from#sharing-a-path).
 #[derive(Clone, Debug)]
 #[doc(alias = "InterProcessReadWriteLock")]
 pub struct ReadLock(LockQueue);
@@ -152,7 +153,7 @@ impl ReadLock {
 /// use zookeeper_blocking::{Client, Version, recipes::WriteLock};
 ///
 /// let zk = Client::connect(connect_string)?;
-/// # zk.create_with_parents(zookeeper_blocking::op::Create::new("/app/table"))?;
+/// zk.ensure_path("/app/table")?;
 /// let table = WriteLock::new(&zk, "/app/table-lock")?;
 /// let guard = table.acquire()?;
 /// guard.transaction().set_data("/app/table", "new", Version::Any).commit()?;

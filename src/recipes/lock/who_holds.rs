@@ -19,8 +19,9 @@
 //! come before a valid number.
 //!
 //! Equal numbers occur in two ways:
-//! * When Curator downgrades a writer, the new reader gets the writer's number. So exclusive
-//!   contenders sort before shared contenders, and no reader holds beside a writer.
+//! * When this crate downgrades a writer, the new reader gets the writer's number. So exclusive
+//!   contenders sort before shared contenders, and no reader holds beside a writer. (Curator 5.4
+//!   gives its reader a new number, so no waiting writer can tell that this reader holds.)
 //! * An exhausted parent assigns the same number again and again. So the name breaks the tie, in
 //!   the same way for every client.
 //!
