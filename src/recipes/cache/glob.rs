@@ -25,11 +25,11 @@ use crate::recipes::common::waitable::Waitable;
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 /// use std::time::Duration;
-/// use zookeeper_blocking::{Client, recipes::{Glob, cache::GlobChange}};
+/// use zookeeper_blocking::{Client, Version, recipes::{Glob, cache::GlobChange}};
 ///
 /// let zk = Client::connect(connect_string)?;
-/// # use zookeeper_blocking::op;
-/// # zk.create_with_parents(op::Create::new("/svc/mail/addr").data("10.0.0.7:25"))?;
+/// zk.ensure_path("/svc/mail/addr")?;
+/// zk.set_data("/svc/mail/addr", "10.0.0.7:25", Version::Any)?;
 /// let addresses = Glob::open(&zk, "/svc/*/addr")?;
 /// let mut zxid = 0; // or the zxid that the last run of this program saved in a file
 /// loop {

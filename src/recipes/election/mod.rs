@@ -199,8 +199,9 @@ impl Election {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # use zookeeper_blocking::recipes::Election;
+    /// use zookeeper_blocking::{Client, recipes::Election};
+    ///
+    /// let zk = Client::connect(connect_string)?;
     /// // Without a call timeout, `run` waits as long as it takes.
     /// let election = Election::new(&zk.with_timeout(None), "/app/leader")?;
     /// loop {
@@ -240,10 +241,10 @@ impl Election {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # use zookeeper_blocking::recipes::Election;
     /// use std::ops::ControlFlow;
+    /// use zookeeper_blocking::{Client, recipes::Election};
     ///
+    /// let zk = Client::connect(connect_string)?;
     /// let mut terms = 0;
     /// Election::new(&zk, "/app/leader")?.run_again(|leadership| {
     ///     while !leadership.should_stop() {
@@ -385,9 +386,11 @@ impl Leadership {
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-    /// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
-    /// # use {std::time::Duration, zookeeper_blocking::recipes::Election};
-    /// # fn write_report() -> std::io::Result<()> { Ok(()) }
+    /// use std::time::Duration;
+    /// use zookeeper_blocking::{Client, recipes::Election};
+    ///
+    /// let zk = Client::connect(connect_string)?;
+    /// fn write_report() -> std::io::Result<()> { Ok(()) } // Your work.
     /// let latch = Election::new(&zk, "/app/leader")?.latch(|leadership| {
     ///     let Some(leadership) = leadership else { return };
     ///     while !leadership.wait_stop(Duration::from_secs(1)) {

@@ -27,10 +27,10 @@ use crate::recipes::watch::try_recv::TryRecv;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// # let zk = zookeeper_blocking::Client::connect(connect_string)?;
 /// use std::time::Duration;
-/// use zookeeper_blocking::recipes::Election;
+/// use zookeeper_blocking::{Client, recipes::Election};
 ///
+/// let zk = Client::connect(connect_string)?;
 /// let observer = Election::new(&zk, "/app/leader")?.observe();
 /// loop {
 ///     match observer.recv_timeout(Duration::MAX)? {

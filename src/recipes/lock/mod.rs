@@ -29,7 +29,7 @@
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
 //! use zookeeper_blocking::{Client, Version, recipes::Lock};
 //!
-//! # let store = |_: &str, _: i64| ();
+//! let store = |data: &str, fence: i64| println!("{data} with fence {fence}");
 //! let zk = Client::connect(connect_string)?;
 //! zk.ensure_path("/reports/last")?;
 //! let guard = Lock::new(&zk, "/reports/lock")?.acquire()?;

@@ -39,7 +39,7 @@ use crate::recipes::common::target::Target;
 /// let zk = Client::connect(connect_string)?;
 /// let guard = Lock::new(&zk, "/app/lock")?.acquire()?;
 /// let header = guard.sequencer().to_string();
-/// # zk.create("/app/state", "", zookeeper_blocking::CreateMode::Persistent)?;
+/// zk.ensure_path("/app/state")?;
 ///
 /// // In another process, with a client of its own:
 /// let sequencer: Sequencer = header.parse()?;
