@@ -321,6 +321,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn endless_input_is_refused() {
         let error = read_all(io::repeat(b'a'), Latin1::InComments).unwrap_err();
         assert_eq!(error.to_string(), "the file is larger than 16 MiB");

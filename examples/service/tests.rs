@@ -1,7 +1,7 @@
-//! Runs the service as a process, on the test server. `scripts/test` includes these tests. Alone:
+//! Runs the service as a process, on the test server. `cargo test` includes these tests. Alone:
 //!
 //! ```sh
-//! cargo build --features testing --example service && cargo test --features testing --test service
+//! cargo build --example service && cargo test --test service
 //! ```
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -19,6 +19,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn is_not_ready_within_a_session_timeout_of_an_outage_and_ready_again_after_it() {
     let servers = Server::start().unwrap();
     let network = servers.proxy().unwrap();
@@ -39,6 +40,7 @@ fn is_not_ready_within_a_session_timeout_of_an_outage_and_ready_again_after_it()
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn standby_takes_over_from_a_leader_that_is_cut_off() {
     let servers = Server::start().unwrap();
     let network = servers.proxy().unwrap();

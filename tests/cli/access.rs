@@ -43,6 +43,7 @@ fn access_control_lists_are_changed_entry_by_entry() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn quotas_are_set_and_removed() {
     Terminal::new().shows(
         r#"
@@ -75,6 +76,7 @@ fn quotas_are_set_and_removed() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn each_way_to_log_in_is_in_the_help_and_works() {
     let server = Server::with(&Options::new().mtls().sasl());
     let terminal = Terminal::on(format!("localhost:{}", server.port()));

@@ -92,6 +92,7 @@ fn readme_shows_what_happens() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn progress_does_not_hide_a_question() {
     let terminal = Terminal::new();
     terminal.shows(
@@ -112,6 +113,7 @@ fn progress_does_not_hide_a_question() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn mirror_asks_nothing_if_it_deletes_nothing() {
     let terminal = Terminal::new();
     terminal.shows("$ zkctl set -c /a new; zkctl set -c /b old");

@@ -36,6 +36,7 @@ fn error_says_how_to_raise_the_limit() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn option_variable_profile_and_java_file_each_raise_the_limit() {
     on_large_server().shows(
         r#"
@@ -72,6 +73,7 @@ fn java_file_never_lowers_the_limit_or_stops_a_command() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn export_is_restored_at_each_kind_of_location() {
     on_large_server().shows(
         r#"

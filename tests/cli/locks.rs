@@ -154,6 +154,7 @@ fn signal_ends_the_wait_for_a_lock() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn zkctl_ends_soon_after_its_command_even_if_no_server_answers() {
     let server = Server::start();
     Terminal::on(server.connect_string()).shows(&format!(
@@ -166,6 +167,7 @@ fn zkctl_ends_soon_after_its_command_even_if_no_server_answers() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn silence_of_all_servers_ends_the_command_or_is_ignored() {
     // The session timeout is 10 s. A command that is to be stopped does not end by itself.
     for (mode, seconds, ending) in [

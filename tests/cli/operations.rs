@@ -58,6 +58,7 @@ fn status_says_what_is_wrong() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn servers_of_the_ensemble_are_shown_and_changed() {
     let ensemble = Ensemble::start(1);
     // The server dials a new member.
@@ -110,6 +111,7 @@ fn servers_of_the_ensemble_are_shown_and_changed() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn owners_of_ephemeral_nodes_are_found() {
     let admin = ports::free(1)[0];
     let server = Server::with(
@@ -183,6 +185,7 @@ fn holder_of_a_lock_comes_before_those_who_wait() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn owners_are_found_at_servers_that_the_connect_string_does_not_name() {
     let [one, two, _] = ensemble().nodes() else { panic!("three servers") };
     Terminal::on(one.connect_string()).shows(&format!(
@@ -215,6 +218,7 @@ fn each_server_answers_to_its_four_letter_words() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn servers_are_asked_by_tls_too() {
     let server = Server::with(&Options::new().mtls().tls_port());
     let client = &certificates().client;
@@ -238,6 +242,7 @@ fn servers_are_asked_by_tls_too() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn one_server_says_who_i_am_and_how_fast_it_is() {
     Terminal::new().shows(
         r#"

@@ -9,6 +9,7 @@ use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn commands_have_a_directory_a_history_and_one_session() {
     let terminal = Terminal::new();
     let screen = Screen::open(&terminal, 30, "zkctl shell");
@@ -59,6 +60,7 @@ fn commands_have_a_directory_a_history_and_one_session() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn tab_completes_commands_and_live_nodes() {
     let terminal = Terminal::new();
     terminal.shows(
@@ -95,6 +97,7 @@ fn tab_completes_commands_and_live_nodes() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
     let terminal = Terminal::new();
     let screen = Screen::open(&terminal, 20, "zkctl shell; echo code $?; sleep 600");
@@ -131,6 +134,7 @@ fn ctrl_c_ends_a_command_and_ctrl_d_the_shell() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn lines_come_from_a_pipe_too() {
     let port = ClosedPort::new();
     let closed = port.address();
@@ -156,6 +160,7 @@ fn lines_come_from_a_pipe_too() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn login_can_be_typed_on_a_server_that_enforces_it() {
     let enforces = Options::new().config("enforce.auth.enabled=true\nenforce.auth.schemes=digest");
     let server = Server::with(&enforces);

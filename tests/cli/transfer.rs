@@ -257,6 +257,7 @@ fn large_tree_is_read_over_several_connections() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn large_tree_is_read_even_if_the_server_refuses_more_connections() {
     let server = Server::with(&Options::new().config("maxClientCnxns=2"));
     let terminal = terminal_with_large_tree(Terminal::on(server.connect_string()));

@@ -25,6 +25,7 @@ fn terminal() -> Terminal {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn nodes_are_walked_and_read() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 24, "zkctl ui; echo code $?; sleep 600");
@@ -71,6 +72,7 @@ fn nodes_are_walked_and_read() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn changes_are_shown_when_they_happen() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 24, "zkctl ui /app");
@@ -104,6 +106,7 @@ fn changes_are_shown_when_they_happen() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn search_finds_nodes_in_the_whole_tree() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 24, "zkctl ui");
@@ -120,6 +123,7 @@ fn search_finds_nodes_in_the_whole_tree() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn edited_data_is_written_after_a_question() {
     let terminal = terminal();
     let edit = "EDITOR='sed -i s/zk/server-/' zkctl ui /app/db/host";
@@ -149,6 +153,7 @@ fn edited_data_is_written_after_a_question() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn editor_gets_all_keys() {
     let terminal = terminal();
     let editor = terminal.directory.join("editor");
@@ -166,6 +171,7 @@ fn editor_gets_all_keys() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn nodes_are_created_and_deleted_after_a_question() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 24, "zkctl ui /app");
@@ -187,6 +193,7 @@ fn nodes_are_created_and_deleted_after_a_question() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn read_only_screen_writes_nothing() {
     writes_nothing("--read-only");
     writes_nothing("--no-writes");
@@ -214,6 +221,7 @@ fn writes_nothing(option: &str) {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn owner_and_servers_are_shown() {
     let ensemble = Ensemble::start(3);
     let terminal = Terminal::on(ensemble.leader().connect_string());

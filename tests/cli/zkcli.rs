@@ -3,6 +3,7 @@
 use crate::terminal::Terminal;
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn commands_of_zkcli_work_with_their_options() {
     Terminal::new().shows(
         r#"

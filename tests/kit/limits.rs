@@ -115,6 +115,7 @@ fn a_client_with_too_much_to_read_is_closed() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_thousand_servers_leave_no_thread_or_descriptor() {
     alone("limits::a_thousand_servers_leave_no_thread_or_descriptor", || {
         let before = (threads(), descriptors());

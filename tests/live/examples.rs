@@ -161,6 +161,7 @@ fn lock() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn pipeline() {
     runs("pipeline");
 }
@@ -186,6 +187,7 @@ fn unknown_outcome_with_several_servers() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn watch_loop() {
     runs("watch_loop");
 }
@@ -197,6 +199,7 @@ fn main_loop() {
 
 #[cfg(all(feature = "tls", feature = "sasl"))]
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn secured() {
     let server = Server::with(&Options::new().mtls().sasl());
     // The example connects with the default timeout, and a new JVM is slow in its first handshake.
@@ -227,6 +230,7 @@ fn session_events() {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its process; use scripts/test"]
 fn the_tour_keeps_its_claims() {
     let ensemble = Ensemble::start(3);
     // What scripts/zk-server leaves beside the port of each server.
@@ -242,8 +246,8 @@ fn the_tour_keeps_its_claims() {
     assert!(printed.contains(": server ") && printed.contains(FAILED_OVER), "{printed}");
 }
 
-#[cfg(feature = "testing")]
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn the_tour_needs_no_server_and_no_other_program() {
     let printed = tour(|command| {
         command.env_clear().env("PATH", "/nowhere");
@@ -252,6 +256,7 @@ fn the_tour_needs_no_server_and_no_other_program() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn the_tour_leaves_given_servers_as_they_were() {
     let chroot = fresh_chroot();
     let mut raw = chroot.server().raw();
@@ -274,8 +279,8 @@ fn tour(set_up: impl FnOnce(&mut Command)) -> String {
     printed
 }
 
-#[cfg(feature = "testing")]
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn without_an_argument_each_example_starts_its_own_server() {
     let names = [
         "hello",

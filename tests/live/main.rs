@@ -1,6 +1,5 @@
-//! Tests that need a ZooKeeper server. Without Apache's, they fail and say how to install it. With
-//! `ZK_TEST_EMBEDDED=1`, they use the embedded one, except for those in `apache_only.txt`.
-//! `tests/README.md` says where a new test belongs.
+//! Tests that need a ZooKeeper server: the embedded one under `cargo test`, and Apache's under
+//! `scripts/test`. `tests/README.md` says where a new test belongs.
 
 // With ZK_TEST_POLL=1 (see scripts/test), only the client's own tests are compiled, so the fixtures
 // of the others are unused.

@@ -74,6 +74,7 @@ fn data(n: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn data_of_any_length_is_read_the_same_alone_and_in_batches_of_any_size() {
     let server = Scripted::start(|_, peer| {
         peer.handshake();
@@ -103,6 +104,7 @@ fn data_of_any_length_is_read_the_same_alone_and_in_batches_of_any_size() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn answers_cut_at_any_byte_leave_those_that_came_whole() {
     const COUNT: usize = 4;
     let frame = 4 + 16 + 4 + 2;

@@ -47,6 +47,7 @@ fn port_that_closes_without_a_word_may_be_no_client_port() {
 
 #[cfg(feature = "tls")]
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn reset_in_the_tls_handshake_may_be_a_plain_port() {
     let server = Scripted::start(|_, peer| {
         peer.await_unread();

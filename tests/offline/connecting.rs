@@ -49,6 +49,7 @@ fn failed_attach_leaves_the_session_to_its_owner() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn session_granted_as_its_attach_fails_is_left_to_its_owner() {
     let patience = Duration::from_millis(10);
     let grants_after = Arc::new(AtomicU64::new(9_500));

@@ -175,6 +175,7 @@ fn detach_without_a_session_is_an_error_and_the_client_goes_on() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn session_is_detached_once_and_not_closed_after_that() {
     const ROUNDS: usize = 200;
     let server = yes_server();
@@ -222,6 +223,7 @@ fn close_waits_for_the_answers_of_a_read_only_server_too() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn callback_of_an_empty_transaction_is_called_though_the_client_closes_at_that_moment() {
     for round in 0..500 {
         let client = hurried("127.0.0.1:1").start().expect("starts");

@@ -177,6 +177,7 @@ fn a_child_s_waits_end_and_say_why() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn child_is_not_held_up_by_requests_that_its_parent_has_in_flight() {
     process::alone(
         test_name!("child_is_not_held_up_by_requests_that_its_parent_has_in_flight"),

@@ -20,7 +20,6 @@ mod forks;
 mod handshake;
 mod io_thread;
 mod keeper;
-#[cfg(feature = "testing")]
 mod keeper_tree;
 mod merging;
 mod old_servers;

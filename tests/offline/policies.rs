@@ -147,6 +147,7 @@ fn calls_fail_at_once_while_disconnected_if_so_wished() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn calls_wait_out_an_interruption_and_fail_once_each_server_was_tried_if_so_wished() {
     let server = yes_server();
     let [one, other] = [0, 1].map(|_| Proxy::start(server.address()));

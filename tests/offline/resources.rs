@@ -39,6 +39,7 @@ fn serve_quickly(listener: &TcpListener) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn ten_thousand_clients_leave_no_thread_and_no_descriptor() {
     process::alone(test_name!("ten_thousand_clients_leave_no_thread_and_no_descriptor"), || {
         let listener = ports::listen();
@@ -232,6 +233,7 @@ impl log::Log for Trap {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn io_thread_that_panics_leaves_no_zombie() {
     process::alone(test_name!("io_thread_that_panics_leaves_no_zombie"), || {
         log::set_logger(&TRAP).expect("the only logger");

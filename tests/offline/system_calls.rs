@@ -87,6 +87,7 @@ fn interrupted_reads_and_writes_cost_no_connection() {
 
 #[test]
 #[cfg(feature = "tls")]
+#[ignore = "needs openssl; use scripts/test"]
 fn interrupted_reads_and_writes_cost_no_tls_connection() {
     use crate::tls::{answer, serve, tls};
     const NAME: &str = test_name!("interrupted_reads_and_writes_cost_no_tls_connection");

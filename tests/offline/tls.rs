@@ -117,6 +117,7 @@ pub(crate) fn tls() -> Tls {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn error_says_what_is_wrong_with_the_files() {
     let all = certificates();
     let listener = ports::listen();
@@ -132,6 +133,7 @@ fn error_says_what_is_wrong_with_the_files() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn many_answers_in_one_record_arrive_at_once() {
     const COUNT: usize = 300;
     let (at, server) = serve(1, |_, peer| {
@@ -156,6 +158,7 @@ fn many_answers_in_one_record_arrive_at_once() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn values_of_all_sizes_pass_unchanged() {
     // A record has up to 16 KiB.
     const SIZES: [usize; 8] = [0, 1, 5_000, 16_300, 16_384, 16_500, 70_001, 900_000];
@@ -196,6 +199,7 @@ fn values_of_all_sizes_pass_unchanged() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn end_of_a_large_request_needs_no_other_call() {
     let (at, server) = serve(1, |_, peer| {
         peer.handshake();
@@ -217,6 +221,7 @@ fn end_of_a_large_request_needs_no_other_call() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn what_a_server_received_before_it_hung_up_is_not_sent_again() {
     const ROUNDS: usize = 5;
     let (received, all) = channel();
@@ -257,6 +262,7 @@ fn what_a_server_received_before_it_hung_up_is_not_sent_again() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn records_without_data_are_not_the_end() {
     let (at, server) = serve(1, |_, peer| {
         peer.handshake();
@@ -278,6 +284,7 @@ fn records_without_data_are_not_the_end() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn end_is_noticed_at_once_with_and_without_a_goodbye() {
     for says_goodbye in [true, false] {
         let (at, server) = serve(2, move |number, peer| {
@@ -331,6 +338,7 @@ pub(crate) fn short_lived_keys(records: u64) -> ClientConfig {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn connection_whose_keys_are_used_up_is_replaced_without_a_loss() {
     const RECORDS: u64 = 200;
     let (connected, connections) = channel();
@@ -365,6 +373,7 @@ fn connection_whose_keys_are_used_up_is_replaced_without_a_loss() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn hosts_whose_handshake_never_ends_hold_nobody_up() {
     // One accepts nothing, one accepts and is silent, and one sends a byte now and then.
     let full = SilentPort::new();
@@ -410,6 +419,7 @@ fn hosts_whose_handshake_never_ends_hold_nobody_up() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn port_that_speaks_the_other_protocol_is_named() {
     // A client with TLS at a port without: it closes the connection, or answers something else.
     for answer in [&b""[..], b"HTTP/1.1 400 Bad Request\r\n\r\n"] {
@@ -441,6 +451,7 @@ fn refused(answer: &'static [u8], settings: impl FnOnce(ClientBuilder) -> Client
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn handshake_that_takes_a_server_long_is_not_begun_again() {
     let listener = ports::listen();
     let at = format!("localhost:{}", ports::port_of(&listener));

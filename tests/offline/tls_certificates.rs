@@ -55,6 +55,7 @@ fn pinned(server: &Identity) -> Tls {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn error_says_what_is_wrong_with_the_certificate() {
     let all = certificates();
     let cases = [
@@ -80,6 +81,7 @@ fn error_says_what_is_wrong_with_the_certificate() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn certificate_is_accepted_by_its_ca_or_its_fingerprint() {
     let all = certificates();
     assert_eq!(refusal(&all.server, Tls::new().ca_pem(fs::read(&all.ca).expect("a file"))), None);
@@ -112,6 +114,7 @@ fn given(server: &Identity) -> Tls {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn certificate_that_is_itself_given_as_a_ca_is_accepted() {
     let all = certificates();
     let own = self_signed("-days 2");
@@ -124,6 +127,7 @@ fn certificate_that_is_itself_given_as_a_ca_is_accepted() {
 
 #[cfg(all(feature = "sasl", feature = "gssapi"))]
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn self_signed_server_in_the_trust_store_of_a_java_client_is_accepted() {
     let own = self_signed("-days 2");
     let properties = temporary_directory().join("client.properties");
@@ -135,6 +139,7 @@ fn self_signed_server_in_the_trust_store_of_a_java_client_is_accepted() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn given_certificate_needs_its_period_and_its_name_and_admits_no_other_certificate() {
     let all = certificates();
     let own = self_signed("-days 2");
@@ -157,6 +162,7 @@ fn given_certificate_needs_its_period_and_its_name_and_admits_no_other_certifica
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn given_certificate_needs_the_purpose_of_a_server_whoever_has_issued_it() {
     // The unknown issuer has the same subject, so the certificate looks like its own issuer.
     let issue = |is_ca: bool, usages: &str| {
@@ -197,6 +203,7 @@ fn secure_scheme_never_leads_to_a_plain_connection() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn settings_that_would_have_no_effect_are_refused() {
     let all = certificates();
     let ca = fs::read_to_string(&all.ca).expect("a file");

@@ -31,6 +31,7 @@ use crate::fixtures::LONG;
 use crate::support::server::{Server, temporary_directory};
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn command_lines_give_the_results_of_the_release() {
     if let Some(release) = env::var_os("ZK_TEST_RECORD") {
         record(Path::new(&release));

@@ -1,5 +1,5 @@
-//! Tests that the programs and the stored data of the releases keep working. They need a real
-//! ZooKeeper server. `tests/releases/run` adds the checks that need the git history.
+//! Tests that the programs and the stored data of the releases keep working.
+//! `tests/releases/run` adds the checks that need the git history.
 
 #![allow(deprecated)]
 

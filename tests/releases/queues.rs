@@ -185,6 +185,7 @@ fn locking_id_queue_removes_by_id() -> Result<()> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn waits_for_an_item_time_out() -> Result<()> {
     let chroot = fresh_chroot();
     let zk = connect(&chroot);
@@ -214,6 +215,7 @@ fn waits_for_an_item_time_out() -> Result<()> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn waits_for_room_time_out() -> Result<()> {
     let chroot = fresh_chroot();
     let zk = connect(&chroot);

@@ -2,15 +2,14 @@
 //! restart. [`fresh_chroot`] uses the server that all non-destructive tests of a process share.
 //! `ZK_TEST_SERVERS` turns that server into an ensemble of the given size.
 //!
-//! They are Apache's ([`apache`]), or with `ZK_TEST_EMBEDDED=1` those of the feature `testing`
-//! (`embedded`).
+//! They are those of the feature `testing` ([`embedded`]), or with `ZK_TEST_APACHE=1` Apache's
+//! ([`apache`]).
 //!
 //! Dropping stops the servers and removes their directory. If the test process is killed, even by
 //! -9, the [`watchdog`] does the same. A test that fails prints the end of each server's log, and
 //! the directory stays.
 
 mod apache;
-#[cfg(feature = "testing")]
 mod embedded;
 mod options;
 mod watchdog;
@@ -37,13 +36,13 @@ use super::world::{self, World};
 
 /// Whether the servers are those of the feature `testing`, instead of Apache's.
 pub(crate) fn is_embedded() -> bool {
-    std::env::var("ZK_TEST_EMBEDDED").is_ok_and(|value| value == "1")
+    !std::env::var("ZK_TEST_APACHE").is_ok_and(|value| value == "1")
 }
 
 /// Fails a test that asks the embedded server for something that only Apache's has.
 #[track_caller]
 fn needs_apache(what: &str) -> ! {
-    panic!("this test needs Apache's server, for {what}: see tests/live/apache_only.txt")
+    panic!("this test needs Apache's server, for {what}: use scripts/test")
 }
 
 /// Whether servers accept TLS and logins, beside plain connections, where a test says nothing else.
@@ -397,13 +396,11 @@ struct Nodes {
 
 impl Nodes {
     fn start(count: usize, ensemble: bool, options: &Options) -> Self {
-        if !is_embedded() {
-            return apache::start(count, ensemble, options);
+        if is_embedded() {
+            embedded::start(count, options)
+        } else {
+            apache::start(count, ensemble, options)
         }
-        #[cfg(feature = "testing")]
-        return embedded::start(count, options);
-        #[cfg(not(feature = "testing"))]
-        panic!("ZK_TEST_EMBEDDED=1 needs the feature `testing`");
     }
 
     /// Prints the end of each log, and keeps the directory.

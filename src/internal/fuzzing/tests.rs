@@ -12,6 +12,7 @@ use super::{frames, replies, session};
 const INPUTS: u64 = 5_000;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn frames_survive_the_corpus_and_what_is_made_of_it() {
     run("frames", frames);
 }
@@ -28,12 +29,14 @@ fn challenges_survive_the_corpus_and_what_is_made_of_it() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn sessions_survive_the_corpus_and_what_is_made_of_it() {
     run("session", session);
 }
 
 #[cfg(feature = "testing")]
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn the_server_survives_the_corpus_and_what_is_made_of_it() {
     run("server", super::server);
 }

@@ -485,6 +485,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn reply_and_deadline_race_to_exactly_one_outcome() {
         let group = GroupWait::default();
         for round in 0..2_000 {

@@ -347,6 +347,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "takes long; use scripts/test"]
         fn known_nodes_are_those_that_a_search_finds(
             stored in prop::collection::btree_set("/[ab.0]{1,3}(/[ab.0]{1,2}){0,2}", 0..60),
             asked in prop::collection::vec("/[ab.0]{1,3}(/[ab.0]{1,2}){0,2}", 0..60),
@@ -366,6 +367,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "takes long; use scripts/test"]
         fn missing_children_are_found_among_any_nodes(
             stored in prop::collection::btree_set("/a/[ab.0]{1,2}(/[a-d]{1,2}){0,2}", 0..200),
             children in prop::collection::vec("[ab.0]{1,2}", 0..20),

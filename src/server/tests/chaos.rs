@@ -116,6 +116,7 @@ fn run(seed: u64) -> Vec<Heard> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn after_any_faults_all_is_answered_and_a_seed_repeats_itself() {
     for seed in 0..40 {
         assert!(run(seed) == run(seed), "seed {seed}");

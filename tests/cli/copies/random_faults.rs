@@ -35,11 +35,13 @@ const FAULTS: [Fault; 6] = [
 ];
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn fault_never_removes_or_opens_a_node_and_a_second_run_is_exact() {
     for_each_case(|case, dice, round| case.run(dice, round));
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn round_trip_through_a_directory_is_exact_after_faults() {
     for_each_case(|case, dice, round| case.run_through_directory(dice, round));
 }

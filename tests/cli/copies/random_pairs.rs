@@ -26,6 +26,7 @@ enum Kind {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn copy_changes_what_its_plan_lists_and_nothing_else() {
     let rounds = std::env::var("ZK_TEST_COPIES").map_or(32, |text| text.parse().expect("a number"));
     let terminal = Terminal::new();

@@ -34,6 +34,7 @@ const ROUTINE_NOTES: [&str; 6] = [
 ];
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn target_equals_the_selected_source_after_a_success_without_a_warning() {
     let rounds = std::env::var("ZK_TEST_COPIES").map_or(4, |text| text.parse().expect("a number"));
     let mut dice = world::dice();

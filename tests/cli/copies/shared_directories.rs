@@ -9,18 +9,10 @@ use crate::support::proxy::{Pick, Way};
 use crate::support::wire::op;
 use crate::terminal::Terminal;
 
-/// Returns `None` unless the tests run as root, who alone can give a file away.
-fn terminal_of_root() -> Option<Terminal> {
-    if rustix::process::geteuid().is_root() {
-        return Some(Terminal::new());
-    }
-    eprintln!("skipped: only root can change the owner of a file");
-    None
-}
-
 #[test]
+#[ignore = "needs root; use scripts/test"]
 fn files_of_another_owner_are_obeyed_or_named() {
-    let Some(terminal) = terminal_of_root() else { return };
+    let terminal = Terminal::new();
     terminal.shows(
         r#"
         $ cd $TMP; zkctl set -c /web/secret 1; mkdir -p all/web; touch all/web/new; echo secret >all/zknode.exclude; echo ip:127.0.0.1:cdrwa >all/zknode.acl; chown 1001 all; chown 1002 all/zknode.*
@@ -71,8 +63,9 @@ fn copy_does_not_wait_for_the_flock_that_runs_it() {
 }
 
 #[test]
+#[ignore = "needs root; use scripts/test"]
 fn updated_file_keeps_its_owner_and_group() {
-    let Some(terminal) = terminal_of_root() else { return };
+    let terminal = Terminal::new();
     terminal.shows(
         r#"
         $ cd $TMP; mkdir out; touch out/{leaf,parent}; chown 1001:1002 out/*; zkctl set -c /a/leaf 1; zkctl set -c /a/parent/x 1

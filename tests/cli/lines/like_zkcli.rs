@@ -55,6 +55,7 @@ fn tree(terminal: &Terminal) -> BTreeMap<String, String> {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn script_leaves_the_same_tree_as_in_the_real_zkcli() {
     let (theirs, ours) = (Terminal::new(), Terminal::new());
     let mut real = zkcli();

@@ -81,6 +81,7 @@ fn all_replies_are_printed_before_the_script_waits_for_input() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn hard_quota_stops_the_same_line_as_in_a_short_script() {
     let server = Server::with(&Options::new().flag("-Dzookeeper.enforceQuota=true"));
     Terminal::on(server.connect_string()).shows(

@@ -36,6 +36,7 @@ fn data_is_what_was_meant_or_the_line_is_refused() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn script_goes_on_after_a_refused_line_but_not_inside_a_quote() {
     Terminal::new().shows(
         r#"

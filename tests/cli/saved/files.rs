@@ -23,6 +23,7 @@ fn forms(text: &str) -> Vec<Vec<u8>> {
 const CLIENT: &str = "x509:CN=client";
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn each_kind_of_file_means_the_same_in_each_form() {
     let terminal = secured();
     let properties = "# TLS\nzookeeper.client.secure=true\n\
@@ -52,6 +53,7 @@ fn each_kind_of_file_means_the_same_in_each_form() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn credentials_are_taken_as_people_write_them() {
     let terminal = secured();
     for (text, expected) in [
@@ -65,6 +67,7 @@ fn credentials_are_taken_as_people_write_them() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn profile_takes_numbers_the_names_of_options_and_paths_of_its_own() {
     let terminal = secured();
     write(&terminal, ".config/zkctl/beside", "digest:beside:secret");
@@ -79,6 +82,7 @@ fn profile_takes_numbers_the_names_of_options_and_paths_of_its_own() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn properties_may_have_the_names_of_kafka() {
     let terminal = secured();
     let properties = "zookeeper.ssl.client.enable=true\nzookeeper.ssl.truststore.location=ca\n\
@@ -88,6 +92,7 @@ fn properties_may_have_the_names_of_kafka() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificates_are_taken_as_tools_leave_them() {
     let terminal = secured();
     let other = certificates().other_ca.display();
@@ -113,6 +118,7 @@ fn certificates_are_taken_as_tools_leave_them() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn message_has_the_file_the_line_and_the_cause_but_no_secret() {
     let terminal = secured();
     let properties = "--client-configuration f";
@@ -184,6 +190,7 @@ fn file_without_an_end_is_refused() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificate_of_version_1_serves_a_client_but_not_a_server() {
     let (terminal, all) = (secured(), certificates());
     let own = all.client_version_1.certificate.display();

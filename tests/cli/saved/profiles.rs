@@ -15,6 +15,7 @@ fn foreign(terminal: &Terminal) -> Proxy {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn credentials_go_only_to_the_servers_of_the_profile_under_any_name() {
     let terminal = secured();
     let proxy = foreign(&terminal);
@@ -61,6 +62,7 @@ fn credentials_go_only_to_the_servers_of_the_profile_under_any_name() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn profile_without_servers_serves_those_with_which_the_command_starts() {
     let terminal = secured();
     write(&terminal, CONFIG, "default = 'p'\n[profile.p]\nauth_file = 'auth'");
@@ -71,6 +73,7 @@ fn profile_without_servers_serves_those_with_which_the_command_starts() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn other_servers_get_tls_but_no_certificate() {
     let terminal = secured();
     let properties = "zookeeper.client.secure=true\n\
@@ -94,6 +97,7 @@ fn other_servers_get_tls_but_no_certificate() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn password_of_a_profile_with_tls_is_never_sent_without_it() {
     let terminal = secured();
     let at = servers(&terminal);
@@ -106,6 +110,7 @@ fn password_of_a_profile_with_tls_is_never_sent_without_it() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn writes_are_forbidden_by_a_flag_a_variable_or_any_profile_for_the_servers() {
     let terminal = Terminal::new();
     let at = servers(&terminal);

@@ -18,6 +18,7 @@ fn with_stores() -> Terminal {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn passwords_come_from_files_pipes_or_the_environment() {
     let terminal = with_stores();
     write(&terminal, "windows", "\u{feff}tiger 1\r\n");
@@ -38,6 +39,7 @@ fn passwords_come_from_files_pipes_or_the_environment() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn passwords_and_alias_of_a_profile_belong_to_its_files() {
     let terminal = with_stores();
     let profile = "default = 'p'\n[profile.p]\nca = 'trust.p12'\nca_password_file = 'zebra'\n\
@@ -51,6 +53,7 @@ fn passwords_and_alias_of_a_profile_belong_to_its_files() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn message_names_the_file_and_the_option() {
     let terminal = with_stores();
     for (options, expected) in [

@@ -4,6 +4,7 @@ use crate::support::server::Server;
 use crate::terminal::Terminal;
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_survives_every_way_to_write_a_quota() {
     let server = Server::start();
     let terminal = Terminal::on(server.connect_string());

@@ -81,6 +81,7 @@ fn names_are_not_offered_where_they_would_be_syntax() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn shell_reads_what_it_has_inserted_as_the_name() {
     let terminal = terminal();
     let screen = Screen::open(&terminal, 40, "zkctl shell");

@@ -5,6 +5,7 @@ use crate::screen::Screen;
 use crate::terminal::Terminal;
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn end_of_any_data_can_be_seen() {
     let terminal = Terminal::new();
     let nested = format!("{}\"deep\"{}", "[".repeat(100_000), "]".repeat(100_000));
@@ -22,6 +23,7 @@ fn end_of_any_data_can_be_seen() {
 }
 
 #[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn control_characters_and_long_acls_are_shown() {
     let terminal = Terminal::new();
     create(&terminal, &[("/a", "one\r\ntwo\x1b[2J")]);

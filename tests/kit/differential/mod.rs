@@ -37,8 +37,9 @@ const OPERATIONS: usize = 2_000;
 const SESSION_TIMEOUTS: Range<u64> = 1_800_000..3_600_000;
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn random_histories_give_the_same_replies_and_events_as_on_apaches_server() {
-    assert!(!is_embedded(), "ZK_TEST_EMBEDDED=1 would compare the embedded server with itself");
+    assert!(!is_embedded(), "this test needs Apache's server: use scripts/test");
     let Range { start: shortest, end: longest } = SESSION_TIMEOUTS;
     let options = Options::new()
         .config(&format!("minSessionTimeout={shortest}"))

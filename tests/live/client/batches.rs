@@ -19,6 +19,7 @@ fn name(n: usize) -> String {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_of_a_batch_succeeds_or_fails_for_itself_and_in_order() {
     let zk = client(&fresh_chroot());
     let creates = (0..2_000).map(|n| op::Create::new(name(n)).data(n.to_string()));
@@ -82,6 +83,7 @@ fn writes_are_sent_after_all_have_been_checked_and_reads_at_once() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_batch_larger_than_what_may_be_in_flight_waits_or_is_refused() {
     let chroot = fresh_chroot();
     let small = |full| {
@@ -118,6 +120,7 @@ fn a_batch_larger_than_what_may_be_in_flight_waits_or_is_refused() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn replies_before_a_cut_are_returned_and_the_rest_is_unknown() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -167,6 +170,7 @@ fn a_batch_keeps_its_deadline_and_its_place_among_other_calls() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn ten_thousand_creates_in_one_batch() {
     // One deadline covers all of them, and the server may be busy.
     let zk = client(&fresh_chroot()).with_timeout(Duration::from_secs(300));
@@ -179,6 +183,7 @@ fn ten_thousand_creates_in_one_batch() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn every_operation_that_leaves_no_watch_may_be_in_a_batch() {
     #[track_caller]
     fn twice<O: op::Operation>(zk: &Client, first: O, second: O) -> [O::Reply; 2] {
@@ -296,6 +301,7 @@ fn paths_of_a_batch_are_those_of_the_chroot() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_callback_may_submit_a_batch_and_wait_for_it() {
     let chroot = fresh_chroot();
     // Room for less than the batch: its callback waits for room, too.
@@ -314,6 +320,7 @@ fn a_callback_may_submit_a_batch_and_wait_for_it() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn batches_single_calls_and_watches_keep_one_order() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "", CreateMode::Persistent).expect("new");

@@ -31,6 +31,7 @@ fn set_all(zk: &Client, book: &mut Book, from: usize, count: usize) -> Result<()
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cuts_in_the_middle_of_batches_agree_with_the_results() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
@@ -61,6 +62,7 @@ fn cuts_in_the_middle_of_batches_agree_with_the_results() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
     let server = Server::start();
     let zk = clients::builder(&server.connect_string())
@@ -97,6 +99,7 @@ fn a_server_that_stops_in_the_middle_leaves_a_batch_to_its_deadline() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_session_that_ends_in_the_middle_takes_nothing_into_the_next() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -149,6 +152,7 @@ fn a_session_that_ends_in_the_middle_takes_nothing_into_the_next() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn a_batch_without_a_connection_fails_or_waits_as_configured() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -174,6 +178,7 @@ fn a_batch_without_a_connection_fails_or_waits_as_configured() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn close_in_the_middle_of_batches_leaves_no_thread_waiting() {
     let chroot = fresh_chroot();
     for round in 0..6 {

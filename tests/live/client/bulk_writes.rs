@@ -34,6 +34,7 @@ fn outcome(result: &Result<OpResult>) -> String {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn refused_operations_are_named_wherever_they_are_and_the_others_are_applied() {
     let (first, middle, last) = (vec![0], vec![499, 500, 731], vec![1_999]);
     for there in
@@ -102,6 +103,7 @@ fn contents(zk: &Client) -> BTreeMap<String, (Vec<u8>, i32, i32)> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn results_and_nodes_are_those_of_the_same_operations_one_by_one() {
     let mut dice = world::dice();
     for round in 0..6 {
@@ -130,6 +132,7 @@ fn results_and_nodes_are_those_of_the_same_operations_one_by_one() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn numbers_follow_the_order_though_others_are_refused() {
     let zk = client(&fresh_chroot());
     let mode = CreateMode::PersistentSequential;
@@ -173,6 +176,7 @@ fn invalid_and_too_large_operations_fail_alone() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn replies_are_no_larger_than_the_client_accepts() {
     let zk = builder(&fresh_chroot().connect_string()).max_reply(4_000).connect().expect("serves");
     let sets = (0..1_000).map(|n| op::SetData::new(path(n), "x"));
@@ -184,6 +188,7 @@ fn replies_are_no_larger_than_the_client_accepts() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cuts_in_the_middle_agree_with_the_results() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -223,6 +228,7 @@ fn cuts_in_the_middle_agree_with_the_results() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn operations_of_an_expired_session_do_not_continue_in_the_next() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -275,6 +281,7 @@ fn temporary_refusal_of_a_request_is_reported_for_each_of_its_operations() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn pipeline_applies_nothing_after_operations_that_were_never_sent() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());

@@ -49,6 +49,7 @@ fn callback_that_panics_takes_nothing_down() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn callback_may_make_calls_that_block_and_set_watches() {
     let zk = client(&fresh_chroot());
     zk.create("/a", "0", CreateMode::Persistent).expect("new");

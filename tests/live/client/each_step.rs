@@ -10,16 +10,19 @@ fn tree(zk: &Client) -> Result<()> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn create() {
     at_every_step(|zk| zk.create("/a", "x", CreateMode::Persistent), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn create_sequential() {
     at_every_step(|zk| zk.create("/a-", "x", CreateMode::EphemeralSequential), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn create_protected() {
     at_every_step(
         |zk| {
@@ -31,36 +34,43 @@ fn create_protected() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn create_with_parents() {
     at_every_step(|zk| zk.create_with_parents(op::Create::new("/a/b/c")).map(drop), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn ensure_path() {
     at_every_step(|zk| zk.ensure_path("/a/b"), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delete() {
     at_every_step_after(tree, |zk| zk.delete("/a/b", Version::Any), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delete_guaranteed() {
     at_every_step_after(tree, |zk| zk.delete_guaranteed("/a/b", Version::Any), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delete_recursive() {
     at_every_step_after(tree, |zk| zk.delete_recursive("/a"), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn set_data() {
     at_every_step_after(tree, |zk| zk.set_data("/a", "x", 0).map(drop), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn update() {
     at_every_step_after(
         tree,
@@ -70,6 +80,7 @@ fn update() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn set_acl() {
     at_every_step_after(
         tree,
@@ -79,6 +90,7 @@ fn set_acl() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn reads() {
     at_every_step_after(
         tree,
@@ -96,11 +108,13 @@ fn reads() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn subtree() {
     at_every_step_after(tree, |zk| zk.subtree("/a"), IS_HONEST);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn transaction() {
     at_every_step(
         |zk| zk.transaction().create("/a", "x").create("/a/b", "y").commit().map(drop),
@@ -109,6 +123,7 @@ fn transaction() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn batch() {
     at_every_step_after(
         tree,
@@ -121,6 +136,7 @@ fn batch() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn watches() {
     at_every_step_after(
         tree,

@@ -115,6 +115,7 @@ fn each_refusal_names_its_code_operation_and_path() {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its settings; use scripts/test"]
 fn server_says_what_it_does_not_offer_and_when_it_is_full() {
     let options = Options::new()
         .flag("-Dzookeeper.extendedTypesEnabled=false")

@@ -29,6 +29,7 @@ fn words_are_answered_by_any_server_and_by_the_one_that_the_client_is_connected_
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn answer_to_a_word_is_read_to_its_end() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);

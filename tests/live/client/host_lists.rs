@@ -34,6 +34,7 @@ fn at_second_host(chroot: &Chroot) -> (Proxy, Proxy, Client, LockGuard) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn client_returns_to_the_first_host_with_its_lock_and_its_watch() {
     let chroot = fresh_chroot();
     let (near, _far, zk, guard) = at_second_host(&chroot);
@@ -55,6 +56,7 @@ fn client_returns_to_the_first_host_with_its_lock_and_its_watch() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn client_stops_returning_to_a_first_host_of_another_ensemble() {
     alone(test_name!("client_stops_returning_to_a_first_host_of_another_ensemble"), || {
         let lines = log_lines();
@@ -74,6 +76,7 @@ fn client_stops_returning_to_a_first_host_of_another_ensemble() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn two_standalone_servers_are_warned_of_and_two_addresses_of_one_are_not() {
     let name = test_name!("two_standalone_servers_are_warned_of_and_two_addresses_of_one_are_not");
     alone(name, || {

@@ -69,6 +69,7 @@ fn requests_in_flight_are_bounded() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn full_client_makes_callers_wait_until_their_deadline() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());

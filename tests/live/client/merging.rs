@@ -9,6 +9,7 @@ use crate::fixtures::clients::{builder, client};
 use crate::support::server::{Server, fresh_chroot};
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_caller_in_a_crowd_reads_what_it_would_read_alone() {
     const THREADS: u32 = 48;
     let chroot = fresh_chroot();
@@ -63,6 +64,7 @@ fn each_caller_in_a_crowd_reads_what_it_would_read_alone() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn nodes_that_are_large_beyond_expectation_arrive_together() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);
@@ -83,6 +85,7 @@ fn nodes_that_are_large_beyond_expectation_arrive_together() {
 
 /// The server has a heap of 256 MB, and survives each of these with single reads.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn server_survives_merged_reads_of_nodes_that_have_grown() {
     for (nodes, times) in [(2, 64), (50, 1)] {
         let server = Server::start();
@@ -108,6 +111,7 @@ fn server_survives_merged_reads_of_nodes_that_have_grown() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn credentials_do_not_overtake_requests_that_wait_behind_merged_reads() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);

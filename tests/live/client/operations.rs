@@ -75,6 +75,7 @@ const NEVER_SENT: &[(&str, i32)] = &[
 ];
 
 #[test]
+#[ignore = "needs Apache's server, for reconfig; use scripts/test"]
 fn every_operation_three_ways() {
     let ensemble = Ensemble::start(1);
     let proxy = Proxy::start(ensemble.nodes()[0].address());

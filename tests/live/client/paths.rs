@@ -69,6 +69,7 @@ const BORDERS: [char; 16] = [
 ];
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn client_accepts_a_path_when_the_server_does() {
     let zk = clients::connect(&shared().connect_string()).expect("serves");
     let mut raw = shared().raw();
@@ -95,6 +96,7 @@ fn client_accepts_a_path_when_the_server_does() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_character_is_forbidden_by_both_or_by_none() {
     let zk = clients::connect(&shared().connect_string()).expect("serves");
     let mut raw = shared().raw();

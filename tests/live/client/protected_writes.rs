@@ -26,6 +26,7 @@ fn item(mode: CreateMode) -> op::Create<'static> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn protected_node_is_made_once_whether_request_or_answer_is_lost() {
     let env = TestEnv::new();
     let proxy = env.proxy();

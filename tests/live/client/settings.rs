@@ -12,6 +12,7 @@ use crate::support::process::{alone, test_name};
 use crate::support::server::{Options, Server, fresh_chroot};
 
 #[test]
+#[ignore = "needs Apache's server, for its settings; use scripts/test"]
 fn credentials_can_follow_the_connect_on_a_server_that_enforces_them() {
     let enforces = Options::new().config("enforce.auth.enabled=true");
     let server = Server::with(&enforces.config("enforce.auth.schemes=digest"));
@@ -38,6 +39,7 @@ fn credentials_can_follow_the_connect_on_a_server_that_enforces_them() {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its settings; use scripts/test"]
 fn optimized_watch_manager_is_known_to_lack_persistent_watches() {
     let manager = "org.apache.zookeeper.server.watch.WatchManagerOptimized";
     let flag = format!("-Dzookeeper.watchManagerName={manager}");

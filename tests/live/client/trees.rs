@@ -86,6 +86,7 @@ fn parents_of_a_private_node_are_open() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delete_recursive_takes_ten_thousand_nodes_in_a_few_round_trips() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -119,6 +120,7 @@ fn delete_recursive_takes_ten_thousand_nodes_in_a_few_round_trips() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delete_recursive_comes_to_an_end_while_others_add() {
     let chroot = fresh_chroot();
     let (zk, other) = (client(&chroot), client(&chroot));
@@ -164,6 +166,7 @@ fn delete_recursive_deletes_what_it_is_given_among_the_servers_own_nodes() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn update_loses_nobodys_change() {
     let chroot = fresh_chroot();
     let zk = client(&chroot);

@@ -51,6 +51,7 @@ fn depth(path: &str) -> usize {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn nodes_come_before_their_children_and_siblings_by_name() {
     let zk = client(&fresh_chroot());
     let tree = tree();
@@ -74,6 +75,7 @@ fn nodes_come_before_their_children_and_siblings_by_name() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn only_a_missing_root_is_an_error() {
     let zk = client(&fresh_chroot());
     let missing = |error: Error| error.to_string();
@@ -124,6 +126,7 @@ fn node_that_may_not_be_read_is_an_error_in_its_place() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn walk_goes_on_after_cuts_refusals_and_expired_sessions() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());
@@ -159,6 +162,7 @@ fn walk_goes_on_after_cuts_refusals_and_expired_sessions() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn walk_reads_no_more_than_four_thousand_nodes_ahead() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());

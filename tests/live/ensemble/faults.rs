@@ -32,12 +32,14 @@ use crate::support::server::Ensemble;
 use crate::support::wait::{eventually, scaled};
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn recipes_keep_their_promises_while_servers_are_killed() {
     recipes_keep_their_promises();
 }
 
 /// The same once more, side by side with the first: a round mostly waits.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn recipes_keep_their_promises_in_another_ensemble() {
     recipes_keep_their_promises();
 }

@@ -21,6 +21,7 @@ use crate::support::wait::eventually;
 use crate::support::wire::ConnectResponse;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn wiped_server_is_not_hammered_and_a_new_session_is_made_once_the_old_one_is_over() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
@@ -147,23 +148,17 @@ fn client_leaves_a_host_that_is_no_longer_listed_and_keeps_its_session() {
 }
 
 /// Runs `body` in a process of its own that sees `hosts` instead of /etc/hosts, and asks no name
-/// server. Returns false if the system does not allow that.
-fn with_hosts_file(name: &str, hosts: &std::path::Path, body: impl FnOnce()) -> bool {
+/// server.
+fn with_hosts_file(name: &str, hosts: &std::path::Path, body: impl FnOnce()) {
     const INSIDE: &str = "ZK_TEST_HOSTS_FILE";
     if std::env::var_os(INSIDE).is_some() {
-        body();
-        return true;
-    }
-    let allowed = Command::new("unshare").args(["-rm", "true"]).output();
-    if !allowed.is_ok_and(|output| output.status.success()) {
-        eprintln!("SKIPPED {name}: unshare -rm is not allowed here");
-        return false;
+        return body();
     }
     fs::write(hosts, "").expect("our own file");
     let switch = hosts.with_extension("nsswitch");
     fs::write(&switch, "hosts: files\n").expect("our own file");
     let script = r#"mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf &&
-        exec "$3" "$4" --exact --nocapture --test-threads=1"#;
+        exec "$3" "$4" --exact --include-ignored --nocapture --test-threads=1"#;
     let output = Command::new("unshare")
         .args(["-rm", "bash", "-c", script, "bash"])
         .args([hosts, switch.as_path()])
@@ -180,7 +175,6 @@ fn with_hosts_file(name: &str, hosts: &std::path::Path, body: impl FnOnce()) -> 
     for line in said.lines().filter(|line| line.starts_with("figure")) {
         eprintln!("{line}");
     }
-    true
 }
 
 /// Runs `body` with the address of a server, and a function that replaces all names of this
@@ -201,6 +195,7 @@ fn with_names(body: impl FnOnce(SocketAddr, &dyn Fn(&str))) {
 }
 
 #[test]
+#[ignore = "needs user namespaces; use scripts/test"]
 fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_its_name() {
     with_names(|target, say| {
         let listener = ports::listen();
@@ -225,6 +220,7 @@ fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_it
 
 /// As in Kubernetes, where one name stands for all servers.
 #[test]
+#[ignore = "needs user namespaces; use scripts/test"]
 fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name() {
     with_names(|_, say| {
         let listener = ports::listen();
@@ -257,6 +253,7 @@ fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name(
 }
 
 #[test]
+#[ignore = "needs user namespaces; use scripts/test"]
 fn names_are_looked_up_anew_and_all_their_addresses_tried() {
     with_names(|target, say| {
         // Two addresses, one of which nobody listens at.

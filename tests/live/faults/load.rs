@@ -25,6 +25,7 @@ fn assert_same_session(client: &Client, id: i64, states: &StateEvents) {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for unanswered requests; use scripts/test"]
 fn killed_and_restarted_server_agrees_with_the_result_of_each_call() {
     let server = Server::start();
     let client = connect(&server.connect_string(), SESSION);
@@ -53,6 +54,7 @@ fn killed_and_restarted_server_agrees_with_the_result_of_each_call() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn results_agree_with_the_log_after_cut_connections() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());
@@ -108,6 +110,7 @@ fn strike(fault: impl Fn(&Proxy)) -> Tally {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn calls_into_a_black_hole_are_unknown_and_agree_with_the_log() {
     let tally = strike(Proxy::black_hole);
     assert!(tally.unknown() > 0, "{tally:?}");
@@ -115,6 +118,7 @@ fn calls_into_a_black_hole_are_unknown_and_agree_with_the_log() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
     let tally = strike(|proxy| proxy.lose(Way::ToClient));
     assert!(tally.unknown_applied > 0, "{tally:?}");
@@ -122,6 +126,7 @@ fn replies_lost_one_way_leave_calls_unknown_that_the_log_resolves() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn requests_lost_one_way_never_happened() {
     let tally = strike(|proxy| proxy.lose(Way::ToServer));
     assert!(tally.unknown_not > 0, "{tally:?}");
@@ -227,6 +232,7 @@ fn rolling_restart_of_an_ensemble_under_load_loses_no_session_and_no_call() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn crowd_that_reads_a_large_node_leaves_the_server_alive() {
     const CROWD: usize = 300;
     // With a heap of 256 MB, less than the crowd reads in all.

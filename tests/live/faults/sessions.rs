@@ -234,6 +234,7 @@ fn race(round: u64) -> Race {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
     let rounds: Vec<_> = (0..12_u64)
         .map(|round| thread::Builder::new().spawn(move || race(round)).expect("a thread"))
@@ -249,6 +250,7 @@ fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died() {
     // The longest timeout that the servers grant, so that their rounding makes the least
     // difference.
@@ -292,7 +294,7 @@ fn client_paused_longer_than_its_session_knows_so_before_it_has_asked_anybody() 
     // It knows no certificates of this process.
     let child = Command::new(own)
         .env_remove("ZK_TEST_SECURED")
-        .args([name.as_str(), "--exact", "--nocapture", "--test-threads=1"])
+        .args([name.as_str(), "--exact", "--include-ignored", "--nocapture", "--test-threads=1"])
         .env(CHILD, chroot.connect_string())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -363,6 +365,7 @@ fn paused_client(at: &str) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn session_that_is_attached_with_a_longer_timeout_is_lost_before_a_restarted_server_ends_it() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());

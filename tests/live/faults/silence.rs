@@ -47,6 +47,7 @@ fn connect_that_finds_no_server_leaves_no_thread() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn thousand_cycles_half_of_them_failing_leave_no_thread_descriptor_or_connection() {
     let name = thread::current().name().expect("a test has one").to_owned();
     alone(&name, || {

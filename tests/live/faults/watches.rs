@@ -123,6 +123,7 @@ fn measure_cut(client: &Client, proxy: &Proxy) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn hundred_thousand_watches_survive_cuts_and_each_fires_once() {
     const COUNT: usize = 100_000;
     const MISSED: usize = 1_000;

@@ -13,6 +13,7 @@ use crate::support::proxy::Proxy;
 use crate::support::server::Options;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn holder_in_a_zone_that_is_cut_off_reports_its_loss_before_another_holds() {
     let zones = Zones::start(Options::new());
     let inside = || builder(&zones.distant().connect_string()).session_timeout(SESSION);
@@ -52,6 +53,7 @@ fn holder_in_a_zone_that_is_cut_off_reports_its_loss_before_another_holds() {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its local sessions; use scripts/test"]
 fn renewed_local_session_reads_what_the_client_has_written() {
     let local = Options::new().config("localSessionsEnabled=true");
     let zones = Zones::start(local.config("localSessionsUpgradingEnabled=true"));

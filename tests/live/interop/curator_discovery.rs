@@ -40,6 +40,7 @@ fn await_answer(java: &Curator, words: &[&str], wanted: &str) {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn curators_instances_are_found_cached_and_written_again_byte_by_byte() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -108,6 +109,7 @@ fn curators_instances_are_found_cached_and_written_again_byte_by_byte() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn our_instances_are_found_cached_and_picked_by_curator() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -166,6 +168,7 @@ fn our_instances_are_found_cached_and_picked_by_curator() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn id_that_one_has_is_not_the_others() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -202,6 +205,7 @@ fn id_that_one_has_is_not_the_others() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_instances_of_both_are_gone_for_the_other() {
     if play(|client| {
         let victim = ServiceInstance::new("mail").id("victim").address("rust").port(1);

@@ -41,6 +41,7 @@ fn settle() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn latches_of_both_lead_in_turn_and_each_is_notified_by_its_mode() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -85,6 +86,7 @@ fn latches_of_both_lead_in_turn_and_each_is_notified_by_its_mode() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn latch_that_expires_or_whose_node_is_deleted_stands_again() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -121,6 +123,7 @@ fn latch_that_expires_or_whose_node_is_deleted_stands_again() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_latch_of_either_hands_over_to_the_other() {
     if play(|client| {
         let (latch, _) = latch(client, "victim");
@@ -155,6 +158,7 @@ fn killed_latch_of_either_hands_over_to_the_other() {
 
 /// A `LeaderSelector` stands with the nodes of an `InterProcessMutex`: beside our locks.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn selector_takes_its_turns_with_our_locks_and_queues_again() {
     if play(|client| {
         lock(client).name_style(NameStyle::Curator).identifier("victim").acquire().expect("in time")

@@ -34,6 +34,7 @@ fn settle() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn mutex_goes_from_curator_to_ours_and_back_in_the_order_of_asking() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -79,6 +80,7 @@ fn mutex_goes_from_curator_to_ours_and_back_in_the_order_of_asking() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_holder_of_curator_hands_over_to_ours() {
     let env = TestEnv::new();
     let mut java = Curator::start_alone(&env.chroot.connect_string());
@@ -91,6 +93,7 @@ fn killed_holder_of_curator_hands_over_to_ours() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_holder_of_ours_hands_over_to_curator() {
     if play(|client| mutex(client).acquire().expect("free")) {
         return;
@@ -109,6 +112,7 @@ fn killed_holder_of_ours_hands_over_to_curator() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn tries_time_outs_and_cancels_of_either_leave_no_node() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -133,6 +137,7 @@ fn tries_time_outs_and_cancels_of_either_leave_no_node() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn curator_overlooks_names_in_kazoos_style_and_ours_overlooks_none() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -151,6 +156,7 @@ fn curator_overlooks_names_in_kazoos_style_and_ours_overlooks_none() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn holder_of_either_is_asked_to_give_up_by_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -174,6 +180,7 @@ fn holder_of_either_is_asked_to_give_up_by_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn readers_and_writers_of_both_share_and_exclude() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -220,6 +227,7 @@ fn readers_and_writers_of_both_share_and_exclude() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn writer_of_curator_that_became_a_reader_is_one_for_ours() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -247,6 +255,7 @@ fn semaphore(client: &Client, max: u32) -> Semaphore {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn semaphore_is_shared_and_never_over_its_maximum() {
     let env = TestEnv::new();
     let mut java = Curator::start_alone(&env.chroot.connect_string());
@@ -298,6 +307,7 @@ fn semaphore_is_shared_and_never_over_its_maximum() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn several_leases_at_once_are_all_or_none_beside_the_others() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -319,6 +329,7 @@ fn several_leases_at_once_are_all_or_none_beside_the_others() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn maximum_in_a_shared_count_is_followed_by_both() {
     let env = TestEnv::new();
     let java = curator(&env);

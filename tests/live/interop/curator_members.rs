@@ -38,6 +38,7 @@ fn await_answer(java: &Curator, name: &str, verb: &str, wanted: &str) {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn leadership_goes_in_one_order_through_latches_and_campaigns() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -85,6 +86,7 @@ fn leadership_goes_in_one_order_through_latches_and_campaigns() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_leader_of_either_hands_over_to_the_other() {
     if play(|client| election(client).identifier("victim").campaign().expect("free")) {
         return;
@@ -123,6 +125,7 @@ fn list(group: &GroupMember) -> String {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn group_has_the_same_members_on_both_sides() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -152,6 +155,7 @@ fn group_has_the_same_members_on_both_sides() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn name_in_a_group_has_one_member_of_either() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -187,6 +191,7 @@ fn name_in_a_group_has_one_member_of_either() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn kept_node_is_made_again_by_whichever_of_both_is_there() {
     let env = TestEnv::new();
     let mut java = Curator::start_alone(&env.chroot.connect_string());
@@ -224,6 +229,7 @@ fn kept_node_is_made_again_by_whichever_of_both_is_there() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn barrier_of_either_holds_up_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -251,6 +257,7 @@ fn leave(inside: Inside) -> thread::JoinHandle<()> {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn double_barrier_lets_members_of_both_in_and_out_together() {
     let env = TestEnv::new();
     let java = curator(&env);

@@ -35,6 +35,7 @@ fn assert_unlike<T: std::fmt::Debug>(result: zookeeper_blocking::Result<T>, want
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn atomic_long_is_a_counter_of_eight_bytes() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -64,6 +65,7 @@ fn atomic_long_is_a_counter_of_eight_bytes() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn atomic_integer_is_a_counter_of_four_bytes() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -86,6 +88,7 @@ fn atomic_integer_is_a_counter_of_four_bytes() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_change_counts_once_while_both_count() {
     const EACH: usize = 100;
     let env = TestEnv::new();
@@ -116,6 +119,7 @@ fn each_change_counts_once_while_both_count() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn change_that_lost_too_often_waits_in_line_with_curators_mutexes() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -151,6 +155,7 @@ fn change_that_lost_too_often_waits_in_line_with_curators_mutexes() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn shared_count_is_seen_and_set_by_version_on_both_sides() {
     let env = TestEnv::new();
     let java = curator(&env);

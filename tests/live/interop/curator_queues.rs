@@ -45,6 +45,7 @@ fn epoch_ms(time: SystemTime) -> u128 {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn simple_queue_is_shared_both_ways() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -79,6 +80,7 @@ fn simple_queue_is_shared_both_ways() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn distributed_queue_is_shared_both_ways() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -105,6 +107,7 @@ fn distributed_queue_is_shared_both_ways() {
 
 /// Curator `TestDistributedQueue.testPutMulti`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn items_that_curator_put_at_once_are_taken_one_by_one() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -133,6 +136,7 @@ fn items_that_curator_put_at_once_are_taken_one_by_one() {
 
 /// Curator `TestDistributedPriorityQueue.testSimple`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn priorities_are_in_one_order_for_both() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -169,6 +173,7 @@ fn priorities_are_in_one_order_for_both() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn no_item_comes_before_its_time_on_either_side() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -213,6 +218,7 @@ fn no_item_comes_before_its_time_on_either_side() {
 
 /// Curator `TestDistributedIdQueue.testOrdering`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn items_with_ids_are_in_order_and_removed_by_either_side() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -248,6 +254,7 @@ fn items_with_ids_are_in_order_and_removed_by_either_side() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_item_is_taken_once_while_both_take() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -282,6 +289,7 @@ fn each_item_is_taken_once_while_both_take() {
 
 /// Curator `TestBoundedDistributedQueue.testSimple`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_waits_for_room_in_a_bounded_queue_and_is_woken_by_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -322,6 +330,7 @@ fn each_waits_for_room_in_a_bounded_queue_and_is_woken_by_the_other() {
 // ---- with a lockPath ----
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_that_one_holds_is_passed_over_by_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -363,6 +372,7 @@ fn item_that_one_holds_is_passed_over_by_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn items_that_curator_put_at_once_are_held_and_consumed_one_by_one() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -386,6 +396,7 @@ fn items_that_curator_put_at_once_are_held_and_consumed_one_by_one() {
 
 /// Curator `TestDistributedQueue.testSafetyWithCrash`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_consumer_of_curator_gives_its_item_back_to_ours() {
     let env = TestEnv::new();
     let mut java = Curator::start_alone(&env.chroot.connect_string());
@@ -402,6 +413,7 @@ fn killed_consumer_of_curator_gives_its_item_back_to_ours() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_of_a_delay_queue_that_one_holds_is_passed_over_by_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -438,6 +450,7 @@ fn item_of_a_delay_queue_that_one_holds_is_passed_over_by_the_other() {
 
 /// Curator `TestDistributedIdQueue.testDeletingWithLock`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_with_an_id_that_one_holds_is_not_removed_by_the_other() {
     let env = TestEnv::new();
     let java = curator(&env);
@@ -463,6 +476,7 @@ fn item_with_an_id_that_one_holds_is_not_removed_by_the_other() {
 
 /// Curator `TestDistributedQueue.testErrorMode`.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn consumers_of_both_share_a_queue_and_have_what_the_other_failed_with() {
     let env = TestEnv::new();
     let java = curator(&env);

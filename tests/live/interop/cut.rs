@@ -104,6 +104,7 @@ fn contend(
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn kazoo_and_ours_exclude_each_other_while_their_lines_are_cut() {
     let env = TestEnv::new();
     let lines = [env.proxy(), env.proxy()];
@@ -121,6 +122,7 @@ fn kazoo_and_ours_exclude_each_other_while_their_lines_are_cut() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn curator_and_ours_exclude_each_other_while_their_lines_are_cut() {
     let env = TestEnv::new();
     let lines = [env.proxy(), env.proxy()];

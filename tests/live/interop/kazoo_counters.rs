@@ -31,6 +31,7 @@ fn assert_unlike<T: std::fmt::Debug>(result: zookeeper_blocking::Result<T>, want
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn integers_are_counted_in_text_by_both() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -56,6 +57,7 @@ fn integers_are_counted_in_text_by_both() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn integers_beyond_ours_are_refused_and_left_alone() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -78,6 +80,7 @@ fn integers_beyond_ours_are_refused_and_left_alone() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn floats_are_the_same_to_the_last_bit_and_to_the_last_byte() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -117,6 +120,7 @@ fn floats_are_the_same_to_the_last_bit_and_to_the_last_byte() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn four_bytes_are_curators_for_both() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -149,6 +153,7 @@ fn four_bytes_are_curators_for_both() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_change_counts_once_while_both_count() {
     const EACH: usize = 25;
     let env = TestEnv::new();

@@ -13,6 +13,7 @@ use crate::support::wait::eventually;
 const LONG: Duration = Duration::from_secs(600);
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn lease_of_each_is_read_renewed_and_taken_over_by_the_other() {
     let env = TestEnv::new();
     let python = Kazoo::start(&env.chroot.connect_string());
@@ -48,6 +49,7 @@ fn lease_of_each_is_read_renewed_and_taken_over_by_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
     let env = TestEnv::new();
     let python = Kazoo::start(&env.chroot.connect_string());
@@ -67,6 +69,7 @@ fn kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn slots_are_shared() {
     let env = TestEnv::new();
     let python = Kazoo::start(&env.chroot.connect_string());

@@ -31,6 +31,7 @@ fn settle() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn lock_goes_from_kazoo_to_ours_and_back_in_the_order_of_asking() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -75,6 +76,7 @@ fn lock_goes_from_kazoo_to_ours_and_back_in_the_order_of_asking() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_holder_of_kazoo_hands_over_to_ours() {
     let env = TestEnv::new();
     let mut python = kazoo(&env);
@@ -87,6 +89,7 @@ fn killed_holder_of_kazoo_hands_over_to_ours() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_holder_of_ours_hands_over_to_kazoo() {
     if play(|client| lock(client).acquire().expect("free")) {
         return;
@@ -105,6 +108,7 @@ fn killed_holder_of_ours_hands_over_to_kazoo() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn tries_time_outs_and_cancels_of_either_leave_no_node() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -134,6 +138,7 @@ fn tries_time_outs_and_cancels_of_either_leave_no_node() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn readers_and_writers_of_both_share_and_exclude() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -183,6 +188,7 @@ fn readers_and_writers_of_both_share_and_exclude() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn plain_locks_of_both_pass_readers_by_and_writers_do_not() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -205,6 +211,7 @@ fn plain_locks_of_both_pass_readers_by_and_writers_do_not() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn kazoo_sees_names_in_curators_style_by_its_extra_patterns() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -227,6 +234,7 @@ fn kazoo_sees_names_in_curators_style_by_its_extra_patterns() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn chroot_of_one_is_the_path_of_the_other() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -243,6 +251,7 @@ fn chroot_of_one_is_the_path_of_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn semaphore_is_shared_and_its_maximum_agreed_on() {
     let env = TestEnv::new();
     let mut python = kazoo(&env);
@@ -306,6 +315,7 @@ fn semaphore_is_shared_and_its_maximum_agreed_on() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn election_goes_in_one_order_through_both() {
     let env = TestEnv::new();
     let mut python = kazoo(&env);

@@ -45,6 +45,7 @@ fn settle() {
 const NAMES: [&str; 4] = ["", "a-b", "gr\u{fc}n \u{2603}", "plain"];
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn party_has_the_same_members_on_both_sides() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -78,6 +79,7 @@ fn party_has_the_same_members_on_both_sides() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn shallow_party_has_the_same_members_on_both_sides() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -108,6 +110,7 @@ fn shallow_party_has_the_same_members_on_both_sides() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn member_of_ours_joins_again_and_kazoo_sees_it() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -137,6 +140,7 @@ fn member_of_ours_joins_again_and_kazoo_sees_it() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_members_of_both_are_gone_for_the_other() {
     if play(|client| party(client).identifier("rust victim").join().expect("joined")) {
         return;
@@ -162,6 +166,7 @@ fn killed_members_of_both_are_gone_for_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn barrier_of_either_holds_up_the_other() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -205,6 +210,7 @@ fn leave(inside: Inside) -> thread::JoinHandle<()> {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn double_barrier_lets_members_of_both_in_and_out_together() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -262,6 +268,7 @@ fn double_barrier_lets_members_of_both_in_and_out_together() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn left_over_ready_counts_as_a_member_for_kazoo_and_for_ours_as_nothing() {
     let env = TestEnv::new();
     let python = kazoo(&env);

@@ -55,6 +55,7 @@ fn await_word(python: &Kazoo, verb: &str, name: &str, wanted: &str) {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn shares_of_both_are_slices_and_each_waits_until_the_other_gave_up_its_own() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -143,6 +144,7 @@ impl Ours {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn members_of_both_come_and_go_and_the_shares_are_slices_each_time() {
     if play(|client| {
         let member = partitioner(client, "victim").join().expect("joined");

@@ -65,6 +65,7 @@ fn put_all_sorts(python: &Kazoo, name: &str, put: impl Fn(&str, i32)) -> Vec<Str
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn items_of_both_come_by_priority_then_in_the_order_of_putting() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -91,6 +92,7 @@ fn items_of_both_come_by_priority_then_in_the_order_of_putting() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_that_kazoo_puts_wakes_ours() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -110,6 +112,7 @@ fn item_that_kazoo_puts_wakes_ours() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_item_is_taken_once_while_both_take() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -130,6 +133,7 @@ fn each_item_is_taken_once_while_both_take() {
 // ---- LockingQueue ----
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_that_one_holds_is_passed_over_by_the_other() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -169,6 +173,7 @@ fn item_that_one_holds_is_passed_over_by_the_other() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn item_that_is_put_or_let_go_wakes_whoever_waits() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -204,6 +209,7 @@ fn item_that_is_put_or_let_go_wakes_whoever_waits() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn hold_that_somebody_deleted_is_lost_for_its_holder_and_the_item_for_nobody() {
     let env = TestEnv::new();
     let python = kazoo(&env);
@@ -243,6 +249,7 @@ fn hold_that_somebody_deleted_is_lost_for_its_holder_and_the_item_for_nobody() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_consumer_of_kazoo_gives_its_item_back_to_ours() {
     let env = TestEnv::new();
     let mut python = kazoo(&env);
@@ -259,6 +266,7 @@ fn killed_consumer_of_kazoo_gives_its_item_back_to_ours() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn killed_consumer_of_ours_gives_its_item_back_to_kazoo() {
     if play(|client| get(&locking(client))) {
         return;
@@ -279,6 +287,7 @@ fn killed_consumer_of_ours_gives_its_item_back_to_kazoo() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn each_item_is_consumed_once_while_both_work() {
     let env = TestEnv::new();
     let python = kazoo(&env);

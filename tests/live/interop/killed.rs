@@ -32,6 +32,7 @@ fn semaphore(client: &Client, style: NameStyle) -> Semaphore {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn our_leases_of_a_semaphore_go_to_kazoo() {
     if play(|client| semaphore(client, NameStyle::Kazoo).acquire_many(2).expect("free")) {
         return;
@@ -53,6 +54,7 @@ fn our_leases_of_a_semaphore_go_to_kazoo() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn our_leases_of_a_semaphore_go_to_curator() {
     if play(|client| semaphore(client, NameStyle::Curator).acquire_many(2).expect("free")) {
         return;
@@ -75,6 +77,7 @@ fn our_leases_of_a_semaphore_go_to_curator() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn our_leadership_goes_to_kazoo() {
     let election = |client: &Client| Election::new(client, "/lock").expect("legal");
     if play(|client| election(client).campaign().expect("free")) {
@@ -95,6 +98,7 @@ fn our_leadership_goes_to_kazoo() {
 }
 
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn read_and_write_locks_of_either_go_to_the_other() {
     let write =
         |client: &Client, style| WriteLock::new(client, "/lock").expect("legal").name_style(style);
@@ -137,6 +141,7 @@ fn read_and_write_locks_of_either_go_to_the_other() {
 
 /// A lease outlives its holder, and ends at its own time even if clients wait for it.
 #[test]
+#[ignore = "needs other client libraries; use scripts/test"]
 fn lease_of_either_ends_at_its_time_and_not_before() {
     let duration = scaled(Duration::from_secs(6));
     let lease = |client: &Client, holder: &str| {

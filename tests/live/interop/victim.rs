@@ -22,7 +22,7 @@ impl Victim {
         let session = first.detach().expect("open");
         let own = std::env::current_exe().expect("the test binary");
         let mut command = Command::new(own);
-        command.args([test, "--exact", "--test-threads=1"]);
+        command.args([test, "--exact", "--include-ignored", "--test-threads=1"]);
         command.env(CONNECT, connect).env(SESSION, session::format(&session));
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("starts");
         Self { child, connect: connect.to_owned(), session }

@@ -177,6 +177,7 @@ fn fastrand(limit: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn rounds_follow_each_other_and_the_price_is_small() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -321,6 +322,7 @@ fn one_more_than_so_many_passes_too_and_those_of_the_next_round_hold_up_nobody()
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn deadline_cancel_and_lost_answers_leave_no_member_behind() {
     let env = TestEnv::new();
     let proxy = env.proxy();

@@ -80,6 +80,7 @@ fn late_release_does_not_end_the_next_ones_lease() {
 
 /// A client that counted from the reply would hold the lease one round trip too long.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lease_over_a_slow_line_ends_no_later_than_the_leader_says() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -159,6 +160,7 @@ fn semaphore_that_is_tried_counts_again_when_its_turn_comes() {
 
 /// Its own session ends just before the write: what was tried is tried in the next one.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn what_is_tried_goes_on_in_the_next_session() {
     type Try = fn(&Client) -> zookeeper_blocking::Result<bool>;
     let tries: [(&str, Try); 6] = [

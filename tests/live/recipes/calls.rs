@@ -47,6 +47,7 @@ fn missing_node_is_confirmed_by_a_sync() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn waiter_gets_the_lock_although_the_server_hides_the_release() {
     let env = TestEnv::new();
     let (holder, waiter) = (env.client(), env.client());
@@ -61,6 +62,7 @@ fn waiter_gets_the_lock_although_the_server_hides_the_release() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn idle_wait_does_not_poll() {
     let sleeps = || {
         let status = fs::read_to_string("/proc/thread-self/status").expect("Linux");

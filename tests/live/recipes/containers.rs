@@ -13,6 +13,7 @@ use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn parents_go_after_use_and_come_again() {
     type Use = fn(&Client);
     let env = TestEnv::new();

@@ -67,6 +67,7 @@ fn wait_lost_notices_an_earlier_deletion_even_in_a_callback() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn wait_lost_notices_the_deletion_of_a_node_that_it_may_not_read() {
     let env = TestEnv::new();
     let client = env.client();

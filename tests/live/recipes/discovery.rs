@@ -318,6 +318,7 @@ fn instance_that_is_down_is_not_picked_until_it_is_registered_anew() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn registration_whose_update_is_refused_is_as_before() {
     let env = TestEnv::new();
     let discovery = discovery(&env.client());

@@ -21,11 +21,13 @@ const LONG: Duration = Duration::from_secs(60);
 // ---- locks ----
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock() {
     at_every_step(|zk| Lock::new(zk, "/r")?.identifier(value()).acquire()?.release(), GOES_ON);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock_of_curators_names() {
     at_every_step(
         |zk| Lock::new(zk, "/r")?.name_style(NameStyle::Curator).acquire()?.release(),
@@ -34,6 +36,7 @@ fn lock_of_curators_names() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock_that_is_tried() {
     at_every_step(
         |zk| {
@@ -47,16 +50,19 @@ fn lock_that_is_tried() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock_that_is_dropped() {
     at_every_step(|zk| Lock::new(zk, "/r")?.acquire().map(drop), GOES_ON);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn read_lock() {
     at_every_step(|zk| ReadLock::new(zk, "/r")?.identifier(value()).acquire()?.release(), GOES_ON);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn write_lock_that_becomes_a_read_lock() {
     at_every_step(
         |zk| {
@@ -68,6 +74,7 @@ fn write_lock_that_becomes_a_read_lock() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn multi_lock() {
     at_every_step(
         |zk| {
@@ -79,11 +86,13 @@ fn multi_lock() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn reentrant_lock() {
     at_every_step(|zk| ReentrantLock::new(Lock::new(zk, "/r")?).acquire()?.release(), GOES_ON);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delayed_lock() {
     at_every_step(
         |zk| DelayedLock::new(Lock::new(zk, "/r")?, Duration::from_millis(1)).acquire()?.release(),
@@ -92,6 +101,7 @@ fn delayed_lock() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn semaphore() {
     at_every_step(
         |zk| Semaphore::new(zk, "/r", 2)?.acquire()?.release(),
@@ -100,6 +110,7 @@ fn semaphore() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn semaphore_of_curators_layout() {
     at_every_step(
         |zk| Semaphore::new(zk, "/r", 2)?.name_style(NameStyle::Curator).acquire()?.release(),
@@ -108,6 +119,7 @@ fn semaphore_of_curators_layout() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn semaphore_that_is_tried() {
     at_every_step(
         |zk| {
@@ -121,6 +133,7 @@ fn semaphore_that_is_tried() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lease() {
     at_every_step(
         |zk| {
@@ -132,6 +145,7 @@ fn lease() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn multi_lease() {
     at_every_step(
         |zk| {
@@ -147,6 +161,7 @@ fn multi_lease() {
 // ---- elections and groups ----
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn election() {
     at_every_step(
         |zk| {
@@ -159,6 +174,7 @@ fn election() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn party() {
     at_every_step(
         |zk| {
@@ -173,6 +189,7 @@ fn party() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn shallow_party() {
     at_every_step(
         |zk| {
@@ -187,6 +204,7 @@ fn shallow_party() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn group_member() {
     at_every_step(
         |zk| {
@@ -201,6 +219,7 @@ fn group_member() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn partitioner() {
     at_every_step(
         |zk| {
@@ -218,11 +237,13 @@ fn partitioner() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn persistent_node() {
     at_every_step(|zk| PersistentNode::new(zk, "/r/n")?.data(value()).keep()?.close(), GOES_ON);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn discovery() {
     at_every_step(
         |zk| {
@@ -239,11 +260,13 @@ fn discovery() {
 // ---- values ----
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn counter() {
     at_every_step(|zk| Ok(Counter::<i64>::new(zk, "/r")?.add(1)?.after), ONCE);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn atomic_value() {
     at_every_step(
         |zk| Ok(AtomicValue::new(zk, "/r")?.update(|old| Some([old, b"x"].concat()))?.after),
@@ -252,11 +275,13 @@ fn atomic_value() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn atomic_value_that_is_set() {
     at_every_step(|zk| AtomicValue::new(zk, "/r")?.set(value()), ONCE);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn shared_count() {
     at_every_step_after(
         |zk| SharedCount::new(zk, "/r", 5)?.get().map(drop),
@@ -270,6 +295,7 @@ fn shared_count() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn configuration() {
     at_every_step_after(
         |zk| stored(zk, "7"),
@@ -279,6 +305,7 @@ fn configuration() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn modeled() {
     at_every_step(|zk| number(zk)?.put(&7), ONCE);
     at_every_step_after(|zk| number(zk)?.put(&7), |zk| Ok(number(zk)?.get()?.0), GOES_ON);
@@ -295,6 +322,7 @@ fn stored(zk: &Client, text: &str) -> Result<()> {
 // ---- watches and caches ----
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn data_watch() {
     at_every_step_after(
         |zk| stored(zk, value()),
@@ -304,6 +332,7 @@ fn data_watch() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn children_watch() {
     at_every_step_after(
         |zk| zk.ensure_path("/r/a"),
@@ -313,6 +342,7 @@ fn children_watch() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cache() {
     at_every_step_after(
         |zk| zk.ensure_path("/r/a"),
@@ -324,6 +354,7 @@ fn cache() {
 // ---- barriers ----
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn barrier() {
     at_every_step(
         |zk| {
@@ -337,6 +368,7 @@ fn barrier() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn double_barrier() {
     at_every_step(|zk| DoubleBarrier::new(zk, "/r", 1)?.enter()?.leave(), GOES_ON);
 }
@@ -349,16 +381,19 @@ fn full(zk: &Client) -> Result<()> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn queue_put() {
     at_every_step(|zk| Queue::new(zk, "/r")?.put(value()).map(drop), ONCE);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn bounded_queue_put() {
     at_every_step(|zk| Queue::new(zk, "/r")?.max_items(5).put(value()).map(drop), ONCE);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn queue_take_many() {
     at_every_step_after(
         |zk| Queue::new(zk, "/r")?.put_many(["1", "2", "3"]).map(drop),
@@ -371,11 +406,13 @@ fn queue_take_many() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn queue_take() {
     at_every_step_after(full, |zk| Ok(Queue::new(zk, "/r")?.take()?.data), TAKES);
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn delay_queue_take() {
     at_every_step_after(
         |zk| {
@@ -390,6 +427,7 @@ fn delay_queue_take() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn id_queue_take() {
     at_every_step_after(
         |zk| Queue::new(zk, "/r")?.kind(QueueKind::Id).put(Item::new("x").id("id")).map(drop),
@@ -399,6 +437,7 @@ fn id_queue_take() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn id_queue_remove() {
     at_every_step_after(
         |zk| Queue::new(zk, "/r")?.kind(QueueKind::Id).put(Item::new("x").id("id")).map(drop),
@@ -408,6 +447,7 @@ fn id_queue_remove() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_queue_consume() {
     at_every_step_after(
         |zk| LockingQueue::new(zk, "/r")?.put(value()).map(drop),
@@ -417,6 +457,7 @@ fn locking_queue_consume() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_queue_release() {
     at_every_step_after(
         |zk| LockingQueue::new(zk, "/r")?.put(value()).map(drop),
@@ -426,6 +467,7 @@ fn locking_queue_release() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_queue_requeue() {
     at_every_step_after(
         |zk| LockingQueue::new(zk, "/r")?.put(value()).map(drop),
@@ -435,6 +477,7 @@ fn locking_queue_requeue() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_delay_queue() {
     at_every_step_after(
         |zk| {
@@ -448,6 +491,7 @@ fn locking_delay_queue() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_id_queue() {
     at_every_step_after(
         |zk| {

@@ -33,6 +33,7 @@ fn assert_linear(what: &str, size: usize, work: impl Fn(&TestEnv, &Proxy, &Clien
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn members_of_a_double_barrier_do_not_each_list_the_others_to_enter() {
     assert_linear("enter a double barrier", 10, |env, _, client, size| {
         let barrier = DoubleBarrier::new(client, "/round", size).expect("legal");
@@ -63,6 +64,7 @@ fn waits_at_a_barrier_cost_the_same_each() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn members_that_join_cost_a_live_list_the_same_each() {
     assert_linear("join, follow and list a party", 30, |_, _, client, size| {
         let party = Party::new(client, "/party").expect("legal");
@@ -75,6 +77,7 @@ fn members_that_join_cost_a_live_list_the_same_each() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn pick_looks_at_one_instance_however_many_there_are() {
     assert_linear("register, follow and list a service", 30, |_, _, client, size| {
         let discovery = Discovery::new(client, "/services").expect("legal");

@@ -34,6 +34,7 @@ fn reader_behind_a_private_writer_gets_its_turn() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn private_barrier_in_a_private_parent_is_waited_for() {
     let env = TestEnv::new();
     let (client, ours) = (env.client(), we(&env));

@@ -241,6 +241,7 @@ fn node_that_its_own_client_may_not_read_comes_back() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn double_barrier_opens_though_the_last_member_keeps_its_nodes_to_itself() {
     let env = TestEnv::new();
     let (client, ours) = (env.client(), we(&env));
@@ -310,6 +311,7 @@ fn set_private(ours: &Client, path: &str, is_private: bool) {
 
 /// The server reports nothing, and has forgotten the watch.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn what_was_written_in_private_is_seen_when_the_node_may_be_read_again() {
     let long = scaled(Duration::from_secs(60));
     let env = TestEnv::new();
@@ -337,6 +339,7 @@ fn what_was_written_in_private_is_seen_when_the_node_may_be_read_again() {
 
 /// Somebody waits for children of each of these nodes.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn child_that_came_in_private_ends_a_wait_when_its_parent_may_be_read_again() {
     let long = scaled(Duration::from_secs(60));
     let env = TestEnv::new();
@@ -410,6 +413,7 @@ fn callback_that_panics_when_it_is_refused_is_called_when_the_node_may_be_read_a
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cache_whose_root_is_private_for_a_while_goes_on() {
     let env = TestEnv::new();
     let proxy = env.proxy();

@@ -99,6 +99,7 @@ fn update_of_a_modeled_node_fails_only_for_the_current_data() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn try_put_finds_a_queue_full() {
     let servers = servers();
     let queue = |zk: &Client| Queue::new(zk, "/bounded").expect("legal").max_items(1_001);
@@ -109,6 +110,7 @@ fn try_put_finds_a_queue_full() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn urgent_item_is_served_first() {
     type Take = fn(&Client) -> Vec<u8>;
     fn plain(zk: &Client) -> Queue {

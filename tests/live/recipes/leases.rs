@@ -139,6 +139,7 @@ fn newer_version_is_left_alone_and_invalid_data_is_reported() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lost_answers_make_no_second_lease_and_leave_nobody_in_the_line() {
     let env = TestEnv::new();
     for step in [op::CREATE2, op::GET_CHILDREN, op::SET_DATA, op::GET_DATA, op::MULTI] {
@@ -264,6 +265,7 @@ fn one_of_several_leases_is_waited_for_until_the_first_is_released() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lease_does_not_end_later_for_its_holder_than_for_the_others() {
     let env = TestEnv::new();
     let lease = lease(&env.client(), "one", LONG);

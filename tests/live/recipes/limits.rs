@@ -34,6 +34,7 @@ fn fill(client: &Client, path: &str, count: usize) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
     const JUNK: usize = 1_500;
     let env = TestEnv::new();
@@ -70,6 +71,7 @@ fn too_many_children_of_a_recipe_are_reported_and_no_contender_is_left() {
 
 /// 1.7 MB of names: more than Kazoo or Java take by default; and more than 16 bits count.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn sixty_six_thousand_items_are_cached_taken_in_order_and_removed() {
     const ITEMS: usize = 66_000;
     let env = TestEnv::new();
@@ -104,6 +106,7 @@ fn sixty_six_thousand_items_are_cached_taken_in_order_and_removed() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn node_whose_new_data_are_refused_is_kept_with_those_it_had() {
     let env = TestEnv::new();
     let client = env.client();
@@ -122,6 +125,7 @@ fn node_whose_new_data_are_refused_is_kept_with_those_it_had() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn node_with_an_impossible_time_to_live_is_not_made() {
     let env = TestEnv::new();
     for ttl in [Duration::ZERO, Duration::MAX] {
@@ -133,6 +137,7 @@ fn node_with_an_impossible_time_to_live_is_not_made() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn many_items_with_long_paths_are_taken_and_removed() {
     let env = TestEnv::new();
     let client = env.client();
@@ -150,6 +155,7 @@ fn many_items_with_long_paths_are_taken_and_removed() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn double_barrier_of_many_members_with_long_paths_opens() {
     const OTHERS: usize = 950;
     let env = TestEnv::new();
@@ -165,6 +171,7 @@ fn double_barrier_of_many_members_with_long_paths_opens() {
 
 /// No machine has the memory for this many.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn leases_cost_nothing_before_they_are_asked_for() {
     let env = TestEnv::new();
     let client = env.client();
@@ -173,6 +180,7 @@ fn leases_cost_nothing_before_they_are_asked_for() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn items_that_would_have_one_lock_are_refused() {
     /// Two numbers that look alike.
     #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -92,6 +92,7 @@ fn unseen(proxies: &[(&Proxy, &Client)], restore: impl FnOnce()) {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for a new epoch on one member; use scripts/test"]
 fn watches_and_values_follow_a_restore_that_keeps_the_session() {
     // The session outlasts the restart of the server, also on a busy machine.
     let ensemble = Ensemble::with(1, &Options::new().config("tickTime=6000"));
@@ -130,6 +131,7 @@ fn watches_and_values_follow_a_restore_that_keeps_the_session() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn consumers_get_the_items_that_a_restore_brings_back() {
     let ensemble = Ensemble::start(1);
     let server = &ensemble.nodes()[0];
@@ -155,6 +157,7 @@ fn consumers_get_the_items_that_a_restore_brings_back() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn caches_follow_a_restore_that_keeps_the_session() {
     let ensemble = Ensemble::start(1);
     let server = &ensemble.nodes()[0];
@@ -227,6 +230,7 @@ fn other_data_under_the_same_zxids_is_a_change() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn glob_begins_again_when_the_zxids_have_gone_back() {
     let server = Server::start();
     let proxy = Proxy::start(server.address());

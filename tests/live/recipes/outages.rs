@@ -25,6 +25,7 @@ fn connect(server: &Server, timeout: Duration) -> Client {
 
 /// Everybody waits for something that another has, while the server is away.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn holders_hold_and_waiters_wait_over_a_server_that_is_killed_and_comes_back() {
     // The sessions outlast the start of a server, also on a busy machine.
     let server = Server::with(&Options::new().config("tickTime=6000"));

@@ -48,7 +48,7 @@ fn acquires(name: &str, answer: i32, acquire: fn(&Client) -> Result<Acquired>) {
         assert!(is_held);
     });
     let mut command = Command::new(std::env::current_exe().expect("the test binary"));
-    command.args([name, "--exact", "--nocapture", "--test-threads=1"]);
+    command.args([name, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command.env(CHILD, format!("{}{}", proxy.connect_string(), env.chroot.path()));
     let mut child = Ward::start(command.stdin(Stdio::null()).stdout(Stdio::piped()));
     pid.set(child.id()).expect("the first");
@@ -64,6 +64,7 @@ fn acquires(name: &str, answer: i32, acquire: fn(&Client) -> Result<Acquired>) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock_that_another_has_by_now_is_waited_for() {
     acquires(
         test_name!("lock_that_another_has_by_now_is_waited_for"),
@@ -76,6 +77,7 @@ fn lock_that_another_has_by_now_is_waited_for() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lease_that_another_has_by_now_is_waited_for() {
     acquires(test_name!("lease_that_another_has_by_now_is_waited_for"), op::MULTI, |client| {
         let guard = Semaphore::new(client, "/sem", 1)?.acquire()?;
@@ -84,6 +86,7 @@ fn lease_that_another_has_by_now_is_waited_for() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn item_that_another_has_by_now_is_waited_for() {
     acquires(test_name!("item_that_another_has_by_now_is_waited_for"), op::MULTI, |client| {
         let item = LockingQueue::new(client, "/queue")?.get()?;
@@ -92,6 +95,7 @@ fn item_that_another_has_by_now_is_waited_for() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn listener_of_a_latch_is_not_called_for_what_another_has_by_now() {
     acquires(
         test_name!("listener_of_a_latch_is_not_called_for_what_another_has_by_now"),

@@ -31,6 +31,7 @@ fn refuse(proxy: &Proxy, op: i32, code: i32, count: usize) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lock_given_up_while_the_servers_refuse_for_now_is_free_soon_after() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -141,6 +142,7 @@ type Work = fn(&Client);
 
 /// What a clean-up brings about must not wait for the callback that waits for it.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn recipes_in_a_callback_do_not_wait_for_their_own_clean_ups() {
     let env = TestEnv::new();
     let proxy = env.proxy();

@@ -21,6 +21,7 @@ fn node(client: &Client, path: &str) -> PersistentNode {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn thousand_recipes_use_one_thread_which_ends_with_them_or_with_the_client() {
     const NAME: &str =
         test_name!("thousand_recipes_use_one_thread_which_ends_with_them_or_with_the_client");
@@ -61,6 +62,7 @@ fn thousand_recipes_use_one_thread_which_ends_with_them_or_with_the_client() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn thousand_members_join_again_without_waiting_for_each_other() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -123,6 +125,7 @@ fn recipes_start_without_a_server_and_begin_when_there_is_one() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn started_recipes_keep_trying_after_a_refusal() {
     let env = TestEnv::new();
     let client = env.client();

@@ -58,6 +58,7 @@ fn hold_all(client: &Client) -> Vec<Release> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn releases_wait_for_a_brief_reconnect() {
     let env = TestEnv::new();
     let proxy = env.proxy();

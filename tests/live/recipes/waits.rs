@@ -185,6 +185,7 @@ const WAITS: [(&str, Begin); 29] = [
 ];
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn every_wait_ends_with_its_client() {
     for (is_away, in_flight) in [(false, 1_000), (true, 1_000), (false, 1), (true, 1)] {
         let env = TestEnv::new();

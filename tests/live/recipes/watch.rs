@@ -140,6 +140,7 @@ fn last_of_many_quick_writes_is_always_seen() {
 
 /// After a reconnect, the server reports less than what has happened.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn state_after_an_outage_is_seen_whatever_happened_during_it() {
     let env = TestEnv::new();
     let proxy = env.proxy();

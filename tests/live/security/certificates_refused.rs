@@ -26,6 +26,7 @@ fn reason(error: &Error) -> (ConnectFailure, &str) {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn refused_client_certificate_is_named_in_both_versions() {
     let all = certificates();
     let why = "the server does not accept the client's certificate";
@@ -51,6 +52,7 @@ fn refused_client_certificate_is_named_in_both_versions() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn name_with_an_underscore_is_checked_but_not_sent() {
     const NAME: &str = test_name!("name_with_an_underscore_is_checked_but_not_sent");
     // The name of a service in Docker. No resolver of the test machine knows it.
@@ -82,6 +84,7 @@ fn name_with_an_underscore_is_checked_but_not_sent() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificates_without_a_name_or_a_ca_are_told_apart_and_can_be_pinned() {
     let all = certificates();
     let java = "Java accepts such a certificate by its common name";
@@ -114,6 +117,7 @@ fn pinned(identity: &Identity) -> Tls {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn only_the_name_may_be_wrong_if_the_name_is_not_checked() {
     let all = certificates();
     let tls = || trusting().crl_file(&all.crl).verify(Verify::CaOnly);
@@ -147,6 +151,7 @@ fn only_the_name_may_be_wrong_if_the_name_is_not_checked() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn pinned_certificate_without_its_key_is_refused() {
     let all = certificates();
     let read = |identity: &Identity| {
@@ -189,6 +194,7 @@ fn shakes_hands(listener: &TcpListener, config: ServerConfig) -> bool {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificates_that_are_all_bad_fail_connect_at_once_and_one_good_one_is_enough() {
     let all = certificates();
     let show = |identity| Server::with(&Options::new().tls().identity(identity));

@@ -56,6 +56,7 @@ fn copy(home: &Path, identity: &Identity) {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn files_are_used_again_once_they_fit_together() {
     alone(test_name!("files_are_used_again_once_they_fit_together"), || {
         let warnings = Arc::new(Mutex::new(0));
@@ -83,6 +84,7 @@ fn files_are_used_again_once_they_fit_together() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn files_are_replaced_together_by_a_link() {
     // As Kubernetes does: client.crt is a link to ..data/client.crt, and ..data one to a directory.
     let generation = |home: &Path, name: &str, identity: &Identity| {
@@ -102,6 +104,7 @@ fn files_are_replaced_together_by_a_link() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn old_identity_does_not_live_on_in_resumed_sessions() {
     let renewing = Renewing::start(copy);
     let bytes = || renewing.proxy.counts().to_client.bytes;

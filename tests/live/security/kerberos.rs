@@ -29,6 +29,7 @@ const SHORT: &str = "3s";
 const AFTER_SHORT: Duration = Duration::from_secs(5);
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
     const NAME: &str = test_name!("silent_or_missing_kdc_holds_up_no_ping_and_no_deadline");
     with_kdc(NAME, SHORT, |kdc| {
@@ -80,6 +81,7 @@ fn silent_or_missing_kdc_holds_up_no_ping_and_no_deadline() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
     const NAME: &str = test_name!("expired_ticket_is_renewed_by_the_keytab_or_by_kinit");
     with_kdc(NAME, SHORT, |kdc| {
@@ -116,6 +118,7 @@ fn expired_ticket_is_renewed_by_the_keytab_or_by_kinit() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn null_token_before_the_servers_proof_is_no_success() {
     const NAME: &str = test_name!("null_token_before_the_servers_proof_is_no_success");
     with_kdc(NAME, "1d", |kdc| {
@@ -131,6 +134,7 @@ fn null_token_before_the_servers_proof_is_no_success() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn two_users_of_one_process_keep_their_names() {
     const NAME: &str = test_name!("two_users_of_one_process_keep_their_names");
     with_kdc(NAME, "1d", |kdc| {
@@ -168,6 +172,7 @@ fn failure(error: Error) -> (ConnectFailure, String) {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn options_choose_the_principals_of_server_and_client() {
     const NAME: &str = test_name!("options_choose_the_principals_of_server_and_client");
     with_kdc(NAME, "1d", |kdc| {
@@ -219,6 +224,7 @@ fn options_choose_the_principals_of_server_and_client() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn error_says_why_there_is_no_ticket_and_what_to_do() {
     const NAME: &str = test_name!("error_says_why_there_is_no_ticket_and_what_to_do");
     with_kdc(NAME, "1d", |kdc| {
@@ -254,6 +260,7 @@ fn error_says_why_there_is_no_ticket_and_what_to_do() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn clients_share_no_tickets_and_replace_one_that_is_rejected() {
     const NAME: &str = test_name!("clients_share_no_tickets_and_replace_one_that_is_rejected");
     with_kdc(NAME, "1d", |kdc| {
@@ -283,6 +290,7 @@ fn clients_share_no_tickets_and_replace_one_that_is_rejected() {
 /// The library renews a ticket after half of its life, and one server's rejection concerns only
 /// that server.
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn valid_ticket_serves_while_the_kdc_is_silent() {
     const NAME: &str = test_name!("valid_ticket_serves_while_the_kdc_is_silent");
     with_kdc(NAME, "1d", |kdc| {
@@ -321,6 +329,7 @@ fn valid_ticket_serves_while_the_kdc_is_silent() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes() {
     const NAME: &str = test_name!("wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes");
     with_kdc(NAME, "1d", |kdc| {
@@ -348,6 +357,7 @@ fn wrong_key_is_shown_to_the_kdc_once_until_the_keytab_changes() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
     const NAME: &str =
         test_name!("exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc");
@@ -366,7 +376,9 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
     with_kdc(NAME, "1d", |kdc| {
         kdc.pause();
         let mut command = Command::new(std::env::current_exe().expect("the test binary"));
-        command.args([NAME, "--exact", "--nocapture"]).env(KEYTAB, kdc.keytab("alice"));
+        command
+            .args([NAME, "--exact", "--include-ignored", "--nocapture"])
+            .env(KEYTAB, kdc.keytab("alice"));
         let mut child = Ward::start(command.stdout(Stdio::piped()));
         let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
         let at = lines
@@ -381,6 +393,7 @@ fn exit_waits_for_a_thread_in_the_library_but_not_for_a_silent_kdc() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn missing_kerberos_library_is_named() {
     const NAME: &str = test_name!("missing_kerberos_library_is_named");
     // A system on which no such library is found.
@@ -409,6 +422,7 @@ fn missing_kerberos_library_is_named() {
 /// Debian's Kerberos library has its own cryptography. Others use OpenSSL, which a function stands
 /// for here.
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn openssl_of_the_library_is_told_to_stay_at_the_exit() {
     const NAME: &str = test_name!("openssl_of_the_library_is_told_to_stay_at_the_exit");
     const WITH_OPENSSL: &str = r#"
@@ -434,6 +448,7 @@ fn openssl_of_the_library_is_told_to_stay_at_the_exit() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect() {
     const NAME: &str = test_name!("login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect");
     // Notes in the variable LOOKUPS which threads of the client ask for `localhost`.
@@ -480,6 +495,7 @@ fn login_asks_no_name_server_on_the_io_thread_or_for_a_reconnect() {
 
 /// With another user's rights, the session could not release its own locks.
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn client_keeps_its_user_when_another_one_runs_kinit() {
     const NAME: &str = test_name!("client_keeps_its_user_when_another_one_runs_kinit");
     with_kdc(NAME, "1d", |kdc| {
@@ -502,6 +518,7 @@ fn client_keeps_its_user_when_another_one_runs_kinit() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn request_that_the_kdc_never_answers_holds_up_no_other_host() {
     const NAME: &str = test_name!("request_that_the_kdc_never_answers_holds_up_no_other_host");
     with_kdc(NAME, "1d", |kdc| {

@@ -13,6 +13,7 @@ use crate::support::wire::{code, op};
 const SESSION_CLOSED_REQUIRE_SASL_AUTH: i32 = -124;
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn sasl_server_takes_good_passwords_and_nobody() {
     let server = Server::with(&Options::new().sasl());
     let mut raw = server.raw();
@@ -23,6 +24,7 @@ fn sasl_server_takes_good_passwords_and_nobody() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn users_may_be_given_and_changed() {
     let users = [("pässwörd", "zoë"), ("zoë", "pässwörd€"), ("αβγ", "δ")];
     let server = Server::with(&Options::new().users(&users));
@@ -36,6 +38,7 @@ fn users_may_be_given_and_changed() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_may_require_a_login() {
     let server = Server::with(&Options::new().sasl().login_required());
     let refused = server.raw().call(op::PING, &[]).expect("an answer");
@@ -48,6 +51,7 @@ fn server_may_require_a_login() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_may_go_on_after_a_failed_login() {
     let server = Server::with(&Options::new().sasl().failed_logins_allowed());
     let mut raw = server.raw();
@@ -56,6 +60,7 @@ fn server_may_go_on_after_a_failed_login() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn one_server_of_three_may_have_other_passwords() {
     let ensemble = Ensemble::with(3, &Options::new().mtls().sasl());
     let odd = &ensemble.nodes()[1];
@@ -69,6 +74,7 @@ fn one_server_of_three_may_have_other_passwords() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn kdc_gives_tickets_for_the_server_and_can_be_silent_or_gone() {
     const NAME: &str = test_name!("kdc_gives_tickets_for_the_server_and_can_be_silent_or_gone");
     // The service's ticket is what a client gets before it talks to a server.

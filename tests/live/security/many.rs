@@ -17,6 +17,7 @@ fn builder(at: &str) -> ClientBuilder {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn many_clients_come_back_within_their_session() {
     // On a busy machine, a new JVM completes only a few handshakes a second. The unit tests of
     // `session::search` cover a server that is too slow for all its clients.
@@ -43,6 +44,7 @@ fn many_clients_come_back_within_their_session() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn servers_that_are_slow_at_their_first_handshake_cost_no_second_one() {
     // A fresh Java machine takes up to two seconds for it.
     let ensemble = Ensemble::with(3, &Options::new().mtls());

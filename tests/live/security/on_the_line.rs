@@ -47,6 +47,7 @@ fn contains(heard: &Heard, text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn who_listens_reads_everything_but_the_login_without_tls_and_nothing_with_it() {
     let server = Server::with(&Options::new().tls().sasl());
     for is_secure in [false, true] {

@@ -27,6 +27,7 @@ fn auth_failed(error: &Error) -> &str {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_that_would_serve_the_client_as_nobody_is_not_used() {
     let lenient = Server::with(&Options::new().sasl().failed_logins_allowed());
     let error = refused(builder(&lenient).sasl(Sasl::digest("alice", "wrong")));
@@ -41,6 +42,7 @@ fn server_that_would_serve_the_client_as_nobody_is_not_used() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_without_digest_md5_is_named() {
     // What servers answer from 3.9.6 on, unless their FIPS mode is off.
     let server = Scripted::start(|_, peer| {
@@ -54,6 +56,7 @@ fn server_without_digest_md5_is_named() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn names_and_passwords_are_hashed_as_the_server_does() {
     let users = [("zoë", "pässwörd€"), ("pässwörd", "zoë"), ("αβγ", "δ"), ("bob", "bob's")];
     let server = Server::with(&Options::new().users(&users));
@@ -64,6 +67,7 @@ fn names_and_passwords_are_hashed_as_the_server_does() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn hostile_challenges_are_refused() {
     let long = format!("realm=\"zk\",nonce=\"{}\",algorithm=md5-sess", "n".repeat(1 << 20));
     let challenges = [
@@ -94,6 +98,7 @@ fn hostile_challenges_are_refused() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn cut_during_the_exchange_is_no_refusal() {
     let server = Server::with(&Options::new().sasl().login_required());
     let proxy = Proxy::start(server.address());
@@ -111,6 +116,7 @@ fn cut_during_the_exchange_is_no_refusal() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn each_connection_has_an_exchange_of_its_own() {
     let server = Server::with(&Options::new().sasl());
     let proxy = Proxy::start(server.address());
@@ -123,6 +129,7 @@ fn each_connection_has_an_exchange_of_its_own() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn client_without_a_login_where_one_is_required_says_so_and_ends() {
     let server = Server::with(&Options::new().sasl().login_required());
     let error = refused(builder(&server).auth("digest", "alice:no use here"));
@@ -141,6 +148,7 @@ fn client_without_a_login_where_one_is_required_says_so_and_ends() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
     let ensemble = Ensemble::with(3, &Options::new().sasl().config("maxSessionTimeout=60000"));
     let nodes = ensemble.nodes();
@@ -168,6 +176,7 @@ fn one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
 /// The other host might accept the client, so it keeps trying, and each handshake renews its
 /// session.
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
     let server = Server::with(&Options::new().sasl());
     let hosts = format!("{},127.0.0.1:1", server.connect_string());
@@ -186,6 +195,7 @@ fn client_that_can_no_longer_log_in_does_not_keep_its_lock() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn client_whose_login_is_not_the_required_one_is_never_connected() {
     let required = "enforce.auth.enabled=true\nenforce.auth.schemes=digest";
     let server = Server::with(&Options::new().sasl().config(required));

@@ -99,6 +99,7 @@ fn finds_in_memory(is_in: impl Fn(&[u8]) -> bool) -> bool {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn passwords_of_a_dropped_client_are_not_in_memory() {
     alone(test_name!("passwords_of_a_dropped_client_are_not_in_memory"), || {
         let server = Server::with(&Options::new().sasl());
@@ -179,6 +180,7 @@ impl log::Log for Log {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn no_output_contains_a_secret() {
     alone(test_name!("no_output_contains_a_secret"), || {
         let said = Arc::new(Mutex::new(Vec::new()));
@@ -228,6 +230,7 @@ fn no_output_contains_a_secret() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn password_in_clear_text_is_warned_of_once() {
     alone(test_name!("password_in_clear_text_is_warned_of_once"), || {
         let said = Arc::new(Mutex::new(Vec::new()));

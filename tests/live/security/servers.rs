@@ -31,6 +31,7 @@ fn refuses(said: &Result<String, String>, reason: &str) {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn tls_server_speaks_one_version_of_tls_and_plain_at_one_port() {
     let server = Server::with(&Options::new().tls());
     let said = srvr(&server, &["-verify_hostname", "zk.test"], None).expect("a good certificate");
@@ -42,6 +43,7 @@ fn tls_server_speaks_one_version_of_tls_and_plain_at_one_port() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn mtls_server_wants_a_good_certificate() {
     let server = Server::with(&Options::new().mtls());
     let all = certificates();
@@ -54,6 +56,7 @@ fn mtls_server_wants_a_good_certificate() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn server_that_would_like_a_certificate_serves_without() {
     let server = Server::with(&Options::new().mtls().client_auth("want"));
     srvr(&server, &[], Some(&certificates().client)).expect("a good certificate");
@@ -61,6 +64,7 @@ fn server_that_would_like_a_certificate_serves_without() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn servers_speak_one_version_of_tls_or_both() {
     let (old, new) = ("-tls1_2", "-tls1_3");
     let server = Server::with(&Options::new().tls().only_tls_1_2());
@@ -75,6 +79,7 @@ fn servers_speak_one_version_of_tls_or_both() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn tls_port_speaks_nothing_else() {
     let server = Server::with(&Options::new().tls().tls_port());
     srvr(&server, &[], None).expect("TLS");
@@ -87,6 +92,7 @@ fn tls_port_speaks_nothing_else() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificates_are_as_good_and_as_bad_as_their_names_say() {
     let all = certificates();
     let crl = all.crl.to_str().expect("text");
@@ -122,6 +128,7 @@ fn certificates_are_as_good_and_as_bad_as_their_names_say() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn ensemble_speaks_tls_too() {
     for options in [Options::new().mtls(), Options::new().mtls().tls_port()] {
         let ensemble = Ensemble::with(3, &options);

@@ -36,6 +36,7 @@ fn long_sessions(options: Options) -> Options {
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn session_moves_between_servers_of_tls_1_2_and_1_3() {
     let options = long_sessions(Options::new().tls().both_tls_versions());
     let ensemble = Ensemble::with(3, &options);
@@ -61,6 +62,7 @@ fn session_moves_between_servers_of_tls_1_2_and_1_3() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn versions_without_one_in_common_are_named() {
     for (options, version) in [
         (Options::new().tls().only_tls_1_2(), TlsVersion::V1_3),
@@ -75,6 +77,7 @@ fn versions_without_one_in_common_are_named() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn certificates_of_the_servers_and_their_ca_are_replaced_one_by_one() {
     let all = certificates();
     let both = temporary_directory().join("both.pem");
@@ -100,6 +103,7 @@ fn certificates_of_the_servers_and_their_ca_are_replaced_one_by_one() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn tls_and_plain_ports_mixed_up_are_named() {
     let secured = Server::with(&Options::new().tls().tls_port());
     fails_with("the port may require TLS", || builder(&secured));
@@ -126,6 +130,7 @@ fn fails_with(reason: &str, builder: impl Fn() -> ClientBuilder) {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn read_only_client_finds_the_other_servers_by_tls() {
     let options = Options::new().tls().tls_port().config("localSessionsEnabled=true");
     let options = options.config("localSessionsUpgradingEnabled=true");
@@ -146,6 +151,7 @@ fn read_only_client_finds_the_other_servers_by_tls() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn verifier_that_blocks_delays_no_deadline() {
     let server = Server::with(&Options::new().tls());
     let (verifier, release) = Slow::new();
@@ -220,6 +226,7 @@ impl ServerCertVerifier for Slow {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn session_outlives_an_answer_that_takes_longer_than_its_timeout() {
     let server = Server::with(&Options::new().tls());
     let proxy = Proxy::start(server.address());

@@ -42,6 +42,7 @@ fn open(tls: Tls) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn empty_password_opens_stores_in_both_encodings() {
     assert_eq!(open(with_keys(&exported("-legacy"))), Ok(()));
     assert_eq!(open(with_keys(&stored("key.p12"))), Ok(()));
@@ -78,6 +79,7 @@ fn mac_is_verified_with_the_empty_password_that_has_no_bytes() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn error_for_pbmac1_names_it_and_another_mac() {
     const SHA_256: [u8; 9] = [0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1];
     const PBMAC1: [u8; 9] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
@@ -92,6 +94,7 @@ fn error_for_pbmac1_names_it_and_another_mac() {
 }
 
 #[test]
+#[ignore = "needs openssl; use scripts/test"]
 fn error_for_an_unsupported_key_names_the_supported_keys() {
     for kind in ["rsa:2560", "rsa-pss", "ec -pkeyopt ec_paramgen_curve:P-521"] {
         let file =

@@ -681,6 +681,7 @@ enum Step {
 proptest! {
     /// Each caller gets the answer that it would get if the requests were sent one by one.
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn any_mix_of_reads_and_writes_is_answered_as_if_sent_one_by_one(
         steps in proptest::collection::vec(prop_oneof![
             8 => (0..3_u8).prop_map(Step::Get),

@@ -234,6 +234,7 @@ proptest! {
     /// Whatever a server sends in whatever order, there is no panic and no invalid transition (a
     /// debug assertion), and every request gets exactly one outcome.
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn no_server_breaks_the_machine(
         inputs in proptest::collection::vec(input(), 1..120),
         read_only in any::<bool>(),

@@ -254,6 +254,7 @@ fn expiry_ends_every_watch_once_and_sets_none_again() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn hundred_thousand_watches_come_back_in_batches_of_128_kib() {
     let mut fixture = Fixture::serving();
     // Multi-byte characters, because the limit is in bytes. Each path has 120 bytes, and every

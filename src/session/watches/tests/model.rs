@@ -82,6 +82,7 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn table_reports_the_events_that_a_plain_list_reports(
         steps in proptest::collection::vec(step(), 1..80),
     ) {

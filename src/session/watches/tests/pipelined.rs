@@ -549,6 +549,7 @@ fn check(one_mode: bool, steps: Vec<Step>) -> Result<(), TestCaseError> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
     #[test]
+    #[ignore = "takes long; use scripts/test"]
     fn each_watch_gets_the_events_that_it_would_get_alone_whatever_is_in_flight(
         one_mode: bool,
         steps in prop::collection::vec(step(), 1..60),

@@ -67,6 +67,7 @@ impl Kind {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_kind_gets_its_events_by_callback_and_by_handle() {
     use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
     let chroot = fresh_chroot();
@@ -309,6 +310,7 @@ fn handle_that_is_dropped_takes_its_watch_back_and_no_other() {
 
 /// The drop takes its watch back on the server; that must not take the next one along.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn watch_set_right_after_another_on_its_path_was_dropped_gets_events() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));
@@ -344,6 +346,7 @@ fn watch_set_right_after_another_on_its_path_was_dropped_gets_events() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn recursive_watch_misses_nothing_while_persistent_ones_are_added_beside_it() {
     // On servers before 3.9, each of them would replace it for a moment.
     let chroot = fresh_chroot();

@@ -79,6 +79,7 @@ fn redo(witness: &Client, path: &str, did: Did) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_history_of_a_disconnect_leaves_its_mark() {
     let chroot = fresh_chroot();
     let proxy = Proxy::start(chroot.server().address());

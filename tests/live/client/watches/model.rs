@@ -243,6 +243,7 @@ fn compare(clients: &Clients, root: &str, steps: &[Step]) -> Result<usize, TestC
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_watch_gets_the_events_that_it_would_get_alone() {
     // Side by side: each gap costs the pause of a client that is cut again and again.
     thread::scope(|scope| {

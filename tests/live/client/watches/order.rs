@@ -10,6 +10,7 @@ use crate::fixtures::clients::{client, patience};
 use crate::support::server::fresh_chroot;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn event_is_queued_before_the_new_data_is_returned() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));
@@ -49,6 +50,7 @@ impl Drop for Stop<'_> {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn completions_and_events_share_one_order() {
     let chroot = fresh_chroot();
     let (zk, writer) = (client(&chroot), client(&chroot));

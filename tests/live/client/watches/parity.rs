@@ -55,6 +55,7 @@ enum Fate {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn client_and_server_hold_the_same_watches() {
     use Fate::{Answered, BadPath, Late, NoAuth, NoNode, ReplyLost, RequestLost};
     let server = Server::start();
@@ -135,6 +136,7 @@ fn how_long(work: impl FnOnce()) -> Duration {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn neither_dropped_handles_nor_calls_out_of_time_leave_watches_behind() {
     let server = Server::start();
     let zk = clients::connect(&server.connect_string()).expect("serves");

@@ -126,6 +126,7 @@ fn tree_is_read_and_followed_without_asking_for_what_is_known() {
 
 /// What was missed is found, and only that is read.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn snapshot_and_the_events_after_it_are_one_view() {
     let env = TestEnv::new();
     let writer = env.client();
@@ -164,6 +165,7 @@ fn snapshot_and_the_events_after_it_are_one_view() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn reconnect_reads_large_data_only_if_it_changed() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -206,6 +208,7 @@ fn reconnect_reads_large_data_only_if_it_changed() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cache_is_not_fresh_before_it_has_read_what_it_missed() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -228,6 +231,7 @@ fn cache_is_not_fresh_before_it_has_read_what_it_missed() {
 
 /// What changes while the tree is read for the first time is in it, too.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
     let env = TestEnv::new();
     let writer = env.client();
@@ -261,6 +265,7 @@ fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
 
 /// Versions wrap around, and the cache still follows the node.
 #[test]
+#[ignore = "needs Apache's server, for a forged log; use scripts/test"]
 fn node_whose_version_wraps_is_followed() {
     let log = Forge::new().create("/t", b"", AUTO).create("/t/n", b"", AUTO);
     let server = Place::start_with_log(log.set_data("/t/n", b"0", i32::MAX - 2).finish());
@@ -341,6 +346,7 @@ fn caches_work_in_callbacks_and_their_threads_end() {
 
 /// Any client that may create a node below can choose its ACL.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn node_that_may_not_be_read_ends_no_cache_and_comes_once_it_may() {
     for forgotten in [&[][..], &[op::ADD_WATCH, op::SET_WATCHES2]] {
         let env = TestEnv::new();
@@ -392,6 +398,7 @@ fn what_is_below_a_node_that_may_not_be_read_is_left_out_whatever_happens_to_it(
 
 /// A server announces a change before it answers the write that made it.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn fresh_cache_shows_what_this_client_has_written() {
     let env = TestEnv::new();
     let client = env.client();
@@ -405,6 +412,7 @@ fn fresh_cache_shows_what_this_client_has_written() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn tree_that_changes_during_every_round_trip_can_be_opened() {
     let env = TestEnv::new();
     let (proxy, writer) = (env.proxy(), env.client());

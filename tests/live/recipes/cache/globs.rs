@@ -110,6 +110,7 @@ fn changes_without_a_watch_are_reported_as_far_as_the_tree_shows_them() {
 /// from the transaction before, has arrived. A reader that continues from a's transaction must
 /// still get b's change.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn transaction_that_was_overtaken_while_it_was_read_is_reported_first() {
     let env = TestEnv::new();
     let (client, writer) = (env.client(), env.client());
@@ -210,6 +211,7 @@ fn waits_end_by_a_cancel_by_the_client_and_work_in_callbacks() {
 
 /// The list of the parent still has the node, and the `Glob` never gets to read it.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn node_that_is_deleted_while_the_glob_opens_is_not_missed() {
     for lists in 1..=3 {
         let env = TestEnv::new();

@@ -20,6 +20,7 @@ fn open(client: &Client, path: &str) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cache_and_glob_find_the_changes_without_an_event() {
     let env = TestEnv::new();
     let (writer, proxy) = (env.client(), env.proxy());

@@ -83,6 +83,7 @@ fn dropped_watches_cost_one_connection_in_all() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn recipes_work_on_servers_whose_create_returns_no_stat() {
     let old = Old::older();
     let lock = Lock::new(&old.client, "/lock").expect("a path");
@@ -178,6 +179,7 @@ fn second_cache_of_a_session_does_not_ask_for_the_watch_again() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn missed_changes_are_reported_after_a_reconnect_and_nothing_else_is_read() {
     let old = Old::new();
     let writer = old.env.client();

@@ -48,12 +48,14 @@ fn follow(server: &Server, proxy: &Proxy, then: impl FnOnce()) {
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its settings; use scripts/test"]
 fn cache_glob_and_service_cache_work_without_persistent_watches() {
     let server = Server::with(&optimized());
     follow(&server, &Proxy::start(server.address()), || {});
 }
 
 #[test]
+#[ignore = "needs Apache's server, for its settings; use scripts/test"]
 fn caches_continue_when_their_server_loses_its_persistent_watches() {
     let server = Server::start();
     follow(&server, &Proxy::start(server.address()), || {

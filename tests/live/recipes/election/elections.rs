@@ -247,6 +247,7 @@ fn candidate_whose_node_was_deleted_stands_again() {
 
 /// `ZK_TEST_CHURN_S` says how many seconds (4 by default).
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn cuts_bring_no_storm_of_nodes_and_a_leader_is_found_soon_after_the_last() {
     const CANDIDATES: usize = 5;
     let env = TestEnv::new();

@@ -127,6 +127,7 @@ fn black_holed(env: &TestEnv, way: Option<Way>) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn silence_is_reported_as_loss_before_another_client_can_acquire() {
     for way in [None, Some(Way::ToServer), Some(Way::ToClient)] {
         // Four at a time: each is nearly all waiting.
@@ -158,7 +159,7 @@ fn child(connect: &str) {
 fn start_child(name: &str, connect: &str) -> Ward {
     let own = std::env::current_exe().expect("the test binary");
     let mut command = Command::new(own);
-    command.args([name, "--exact", "--nocapture", "--test-threads=1"]);
+    command.args([name, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command.env(CHILD, connect).stdin(Stdio::piped()).stdout(Stdio::piped());
     Ward::start(&mut command)
 }

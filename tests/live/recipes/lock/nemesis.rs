@@ -147,6 +147,7 @@ impl Stage {
 const KINDS: usize = Lines::KINDS + 3;
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn no_two_holders_with_equal_or_non_increasing_fences_under_a_nemesis() {
     if play() {
         return;

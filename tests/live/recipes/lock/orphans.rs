@@ -24,6 +24,7 @@ use crate::support::wire::op;
 const STEPS: [i32; 3] = [op::CREATE2, op::GET_CHILDREN, op::GET_DATA];
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn create_whose_reply_is_lost_is_found_again_and_never_doubled() {
     let env = TestEnv::new();
     let path = env.path();
@@ -231,6 +232,7 @@ fn dropped_guard_gives_the_lock_up_after_the_reconnect() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn release_that_runs_out_of_time_goes_on_behind() {
     gives_up_the_lock_with(scaled(ms(1_000)), |lock, proxy| {
         let guard = lock.acquire_timeout(patience()).expect("free");

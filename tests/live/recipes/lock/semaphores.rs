@@ -343,6 +343,7 @@ fn holder_whose_session_expires_is_notified_and_its_lease_goes_to_the_next() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
     for style in STYLES {
         let env = TestEnv::new();
@@ -372,6 +373,7 @@ fn no_lease_and_no_waiter_is_left_behind_whatever_answer_is_lost() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lease_that_is_given_back_wakes_one_of_fifty_waiters() {
     for style in STYLES {
         const WAITERS: usize = 50;

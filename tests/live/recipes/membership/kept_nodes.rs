@@ -219,6 +219,7 @@ fn persistent_node_outlives_sessions_and_goes_with_its_handle() {
 
 /// Curator `TestPersistentTtlNode.testBasic`, `testForcedDeleteOfTouchNode`.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn node_with_a_time_to_live_expires_when_nobody_touches_it() {
     let env = TestEnv::new();
     let client = env.client();

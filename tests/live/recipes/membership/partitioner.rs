@@ -287,6 +287,7 @@ fn two_members_of_one_name_have_nothing_together() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lost_answers_leave_one_node_for_each_item_and_none_after() {
     for step in [op::CREATE2, op::GET_CHILDREN] {
         for nth in 1..=3 {
@@ -374,6 +375,7 @@ fn names_that_are_no_part_of_a_path_are_refused() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
     let env = TestEnv::new();
     let proxy = env.proxy().near();
@@ -395,6 +397,7 @@ fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn attempts_that_are_shorter_than_the_settle_time_succeed_in_the_end() {
     let env = TestEnv::new();
     let settle = scaled(ms(2_000));

@@ -73,6 +73,7 @@ fn await_no_watch(client: &Client) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn take_costs_the_same_with_ten_times_the_items() {
     // A sync, the item, the queue's node and the delete. With holds also their list, their
     // parent's stat, and the hold.
@@ -97,6 +98,7 @@ fn take_costs_the_same_with_ten_times_the_items() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn sixteen_consumers_do_not_all_ask_for_each_item() {
     const EACH: usize = 40;
     for is_locking in [false, true] {
@@ -125,6 +127,7 @@ fn sixteen_consumers_do_not_all_ask_for_each_item() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn urgent_item_comes_first_and_the_queue_is_not_listed_for_it() {
     for (is_locking, is_old) in [(false, false), (true, false), (false, true)] {
         let env = TestEnv::new();
@@ -152,6 +155,7 @@ fn urgent_item_comes_first_and_the_queue_is_not_listed_for_it() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn steady_puts_cost_one_more_list_and_then_events() {
     for is_locking in [false, true] {
         let env = TestEnv::new();
@@ -167,6 +171,7 @@ fn steady_puts_cost_one_more_list_and_then_events() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn watch_ends_when_its_handle_is_idle_or_nothing_needs_it_or_a_call_fails() {
     let env = TestEnv::new();
     let (client, producer) = (env.client(), queue(&env.client()));
@@ -268,6 +273,7 @@ fn take_ends_at_its_deadline_if_the_server_is_silent() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn items_that_a_restore_brings_back_come_first() {
     let ensemble = Ensemble::start(1);
     let server = &ensemble.nodes()[0];

@@ -221,6 +221,7 @@ fn all_sorts_of_queues_have_a_bound() {
 
 /// Curator `testMulti`. Judged by the log of the server: how many there were at each zxid.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn queue_is_never_larger_than_its_bound_with_many_who_put_and_take() {
     const MOST: usize = 5;
     const PUTTERS: usize = 6;

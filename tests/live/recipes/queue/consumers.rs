@@ -255,6 +255,7 @@ fn consumer_continues_in_the_next_session_and_reports_an_item_that_it_lost() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lost_answers_do_not_have_an_item_worked_on_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -414,6 +415,7 @@ fn item_that_cannot_be_taken_is_reported_and_tried_again_until_the_client_is_clo
 
 /// Curator `testNoDuplicateProcessing`.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn consumers_share_the_items_of_a_queue() {
     const ITEMS: usize = 120;
     let env = TestEnv::new();
@@ -445,6 +447,7 @@ fn consumers_share_the_items_of_a_queue() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -509,6 +512,7 @@ fn item_is_put_to_the_end_once_whatever_answers_are_lost() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn item_is_put_to_the_end_of_each_sort_of_queue_under_a_name_of_its_own() {
     let env = TestEnv::new();
     let client = env.client();

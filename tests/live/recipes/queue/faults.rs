@@ -22,6 +22,7 @@ const PATH: &str = "/a/queue";
 /// The two items of each node are taken one by one, also by different consumers: so a node is
 /// written once, and deleted once.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_item_of_a_shared_node_is_had_once_under_cuts() {
     fn queue(client: &Client) -> Queue {
         Queue::new(client, PATH).expect("legal").kind(QueueKind::CuratorPriority)

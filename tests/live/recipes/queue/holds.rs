@@ -44,6 +44,7 @@ fn take_away(env: &TestEnv, client: &Client) {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn item_that_another_holds_now_is_not_consumed_let_go_or_written_for() {
     let env = TestEnv::new();
     let (client, other) = (env.client(), env.client());
@@ -185,6 +186,7 @@ fn several_items_are_held_at_once_each_for_itself() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn several_items_are_held_once_when_answers_are_lost() {
     let env = TestEnv::new();
     let proxy = env.proxy();

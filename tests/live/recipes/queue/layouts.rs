@@ -173,6 +173,7 @@ fn node_without_items_is_removed_and_is_nobodys_item() {
 
 /// Curator `testMultiPutterSingleGetter`, `testCustomExecutor`, `testNoDuplicateProcessing`.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn each_item_is_had_once_by_many_consumers_with_holds_and_without() {
     const ITEMS: usize = 200;
     let env = TestEnv::new();

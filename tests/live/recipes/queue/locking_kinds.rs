@@ -40,6 +40,7 @@ fn assert_late<T: std::fmt::Debug>(result: zookeeper_blocking::Result<T>) {
 
 /// Curator `testLateAddition`; and an item that another holds is nobody's next.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn wait_goes_by_the_first_item_that_nobody_holds_and_asks_nothing_meanwhile() {
     let env = TestEnv::new();
     let proxy = env.proxy();

@@ -285,6 +285,7 @@ fn lost_hold_is_reported_and_consumes_nothing() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lost_answers_hold_an_item_once_and_leave_no_hold_behind() {
     let env = TestEnv::new();
     let proxy = env.proxy();

@@ -20,6 +20,7 @@ fn sent(proxy: &Proxy, op: i32) -> usize {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn only_writer_notices_another() {
     let env = TestEnv::new();
     let proxy = env.proxy().near();
@@ -81,6 +82,7 @@ fn deadline_cancel_and_overflow_of_one_addition_leave_the_others_alone() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn updates_of_threads_are_all_applied() {
     let env = TestEnv::new();
     let client = env.client();

@@ -142,6 +142,7 @@ fn value_is_set_only_if_it_is_the_expected_one() {
 
 /// Curator `testSimulation`.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn additions_of_many_clients_are_all_counted() {
     let env = TestEnv::new();
     let clients: Vec<_> = (0..4).map(|_| env.client()).collect();
@@ -220,6 +221,7 @@ fn deadline_and_cancel_end_a_change_that_always_loses() {
 
 /// The answer is lost with the connection: the addition was made, or it was not.
 #[test]
+#[ignore = "takes long; use scripts/test"]
 fn lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice() {
     let env = TestEnv::new();
     let proxy = env.proxy();
@@ -250,6 +252,7 @@ fn lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice(
 
 /// Version -1 means any version to servers before 3.9.
 #[test]
+#[ignore = "needs Apache's server, for a forged log; use scripts/test"]
 fn version_minus_one_is_refused_and_not_overwritten_blindly() {
     let log = Forge::new()
         .create("/counter", b"7", AUTO)

@@ -8,6 +8,7 @@ use zookeeper_blocking::{Tls, TlsPassword, Verify};
 use super::{encrypted, exported, made, start, store, with_keys};
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn error_names_the_file_and_the_cause_but_no_password() {
     let check = |file: &PathBuf, tls: Tls, cause: &str| {
         let why = start(tls).expect_err(cause);
@@ -54,6 +55,7 @@ fn error_names_the_file_and_the_cause_but_no_password() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn huge_iteration_count_is_refused_before_the_work() {
     let mut bytes = fs::read(exported("-iter 40000")).expect("a store");
     // The count of the MAC ends the file, and has three bytes.
@@ -78,6 +80,7 @@ fn damaged(bytes: &[u8]) -> impl Iterator<Item = (usize, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn store_with_a_checksum_is_refused_after_any_damage() {
     let leaf = "(openssl pkey -in in; openssl x509 -in in) >leaf";
     let export = "openssl pkcs12 -export -in leaf -out out -passout pass:tiger1 -iter 2";
@@ -94,6 +97,7 @@ fn store_with_a_checksum_is_refused_after_any_damage() {
 
 /// No checksum stops these bytes before they reach the ciphers and the certificates.
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn damage_without_a_checksum_causes_no_panic() {
     let leaf = "(openssl pkey -in in; openssl x509 -in in) >leaf";
     let export = "openssl pkcs12 -export -in leaf -out out -passout pass:tiger1 -iter 2 -nomac";

@@ -92,6 +92,7 @@ fn with_kerberos(kdc: &Kdc) -> Vec<Case> {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn same_files_give_the_same_identity() {
     const NAME: &str = test_name!("same_files_give_the_same_identity");
     let system = || vec![("SSL_CERT_FILE", OsString::from(store("server.crt")))];
@@ -167,6 +168,7 @@ fn java_client(server: &Server, stores: &Path) -> std::process::Command {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn common_name_counts_only_with_java_config_and_for_the_right_host() {
     let (all, home) = (certificates(), temporary_directory());
     let (ca, key) = (all.ca.display(), all.ca.with_extension("key"));

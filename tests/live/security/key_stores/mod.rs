@@ -107,6 +107,7 @@ fn encrypted(command: &str) -> PathBuf {
 const CLIENT: &str = "x509:CN=client";
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn stores_and_keys_of_openssl_are_read_with_each_cipher() {
     let stores = [
         "",
@@ -138,6 +139,7 @@ fn stores_and_keys_of_openssl_are_read_with_each_cipher() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn rsa_keys_are_read() {
     let server = store("server.jks");
     start(with_keys(&server).identity_password("changeit")).expect("of keytool");
@@ -149,12 +151,14 @@ fn rsa_keys_are_read() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn key_may_have_a_password_of_its_own() {
     assert_eq!(known_as(with_keys(&store("keypass.jks")).key_password("tigér2")), CLIENT);
     assert_eq!(known_as(with_keys(&store("client.jks")).key_password("tigér2")), CLIENT);
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn alias_overrides_the_choice_of_the_key() {
     for file in ["several.jks", "several.p12"].map(store) {
         assert_eq!(known_as(with_keys(&file).identity_alias("Suitable")), "x509:CN=suitable");
@@ -165,6 +169,7 @@ fn alias_overrides_the_choice_of_the_key() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn store_and_its_password_file_are_renewed_together() {
     let home = temporary_directory();
     let (file, password) = (home.join("store"), home.join("password"));
@@ -189,6 +194,7 @@ fn store_and_its_password_file_are_renewed_together() {
 }
 
 #[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn whole_server_properties_of_kafka_are_taken() {
     let file = temporary_directory().join("server.properties");
     let (trust, keys) = (store("trust.p12"), store("keypass.jks"));
