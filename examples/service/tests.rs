@@ -4,6 +4,9 @@
 //! cargo build --example service && cargo test --test service
 //! ```
 
+// The tests send signals.
+#![cfg(unix)]
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};

@@ -4,6 +4,8 @@
 //! `scripts/capi torture` runs these tests with this library and then with Apache's, and shows the
 //! results side by side. `ZK_CAPI_LIBRARY` is the directory of the library under test.
 
+#![cfg(target_os = "linux")]
+
 mod differential;
 mod examples;
 mod install;

@@ -1,6 +1,9 @@
 //! Tests of `zkctl`, the command-line tool. They run the program against real servers, and compare
 //! its output and its exit codes. `terminal.rs` describes the format.
 
+// The command lines use /proc and the GNU tools.
+#![cfg(target_os = "linux")]
+
 mod access;
 mod ambiguity;
 mod barriers_and_counters;

@@ -7,6 +7,7 @@ use zookeeper_blocking::CreateMode;
 use zookeeper_blocking::testing::{Ensemble, Lag, Operation, Server, Trigger};
 
 use crate::fixtures::{LONG, until};
+#[cfg(target_os = "linux")]
 use crate::support::process::{alone, descriptors, threads};
 use crate::support::raw::Raw;
 use crate::support::wait::eventually;
@@ -115,6 +116,7 @@ fn a_client_with_too_much_to_read_is_closed() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "takes long; use scripts/test"]
 fn a_thousand_servers_leave_no_thread_or_descriptor() {
     alone("limits::a_thousand_servers_leave_no_thread_or_descriptor", || {

@@ -27,6 +27,7 @@ fn request_that_is_written_in_parts_is_completed() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[cfg(feature = "tls")]
 #[ignore = "needs openssl; use scripts/test"]
 fn io_thread_sleeps_while_a_tls_handshake_waits_for_the_server() {

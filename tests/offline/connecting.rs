@@ -23,6 +23,7 @@ use crate::support::wire::{ConnectResponse, code, op};
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
+#[cfg(target_os = "linux")]
 fn failed_attach_leaves_the_session_to_its_owner() {
     const NAME: &str = test_name!("failed_attach_leaves_the_session_to_its_owner");
     process::alone(NAME, || {

@@ -43,6 +43,7 @@ fn closed_client_refuses_requests_that_ask_no_server_too() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn close_returns_when_the_server_only_hangs_up() {
     process::alone(test_name!("close_returns_when_the_server_only_hangs_up"), || {
         // On one CPU the server hangs up while the IO thread lets others run before it sleeps: so
@@ -137,6 +138,7 @@ fn close_with_a_full_queue_wakes_those_who_wait_for_room() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn failed_connect_leaves_no_thread_and_no_descriptor() {
     process::alone(test_name!("failed_connect_leaves_no_thread_and_no_descriptor"), || {
         let silent = SilentPort::new();

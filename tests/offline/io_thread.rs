@@ -71,6 +71,7 @@ fn server_that_goes_away() -> Scripted {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn beside_busy_threads_the_io_thread_keeps_the_cpu() {
     process::alone(test_name!("beside_busy_threads_the_io_thread_keeps_the_cpu"), || {
         let server = yes_server();
@@ -97,6 +98,7 @@ fn beside_busy_threads_the_io_thread_keeps_the_cpu() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn calls_that_timed_out_hold_neither_memory_nor_room() {
     process::alone(test_name!("calls_that_timed_out_hold_neither_memory_nor_room"), || {
         let server = server_that_goes_away();
@@ -115,6 +117,7 @@ fn calls_that_timed_out_hold_neither_memory_nor_room() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn io_thread_sleeps_between_calls() {
     process::alone(test_name!("io_thread_sleeps_between_calls"), || {
         let server = yes_server();
@@ -127,6 +130,7 @@ fn io_thread_sleeps_between_calls() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn callers_that_wait_for_a_connection_sleep() {
     process::alone(test_name!("callers_that_wait_for_a_connection_sleep"), || {
         let server = server_that_goes_away();
@@ -148,6 +152,7 @@ fn callers_that_wait_for_a_connection_sleep() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn subscriptions_that_were_dropped_are_forgotten() {
     process::alone(test_name!("subscriptions_that_were_dropped_are_forgotten"), || {
         let server = yes_server();
@@ -162,6 +167,7 @@ fn subscriptions_that_were_dropped_are_forgotten() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_callback_whose_deadline_is_far_costs_no_wake_up_of_its_own() {
     process::alone(
         test_name!("a_callback_whose_deadline_is_far_costs_no_wake_up_of_its_own"),
@@ -211,6 +217,7 @@ fn bytes_that_wait_to_be_sent_are_bounded() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn answers_that_came_before_a_reset_are_read() {
     process::alone(test_name!("answers_that_came_before_a_reset_are_read"), || {
         let (taken, is_taken) = channel();

@@ -1,6 +1,9 @@
 //! Tests that use a scripted server or plain sockets instead of ZooKeeper. `tests/README.md` says
 //! where a new test belongs.
 
+// Some helpers and imports serve only the tests that need Linux.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
+
 mod applied;
 mod backends;
 mod batches;
@@ -27,6 +30,7 @@ mod pipelines;
 mod policies;
 mod protected;
 mod published;
+#[cfg(target_os = "linux")]
 mod resources;
 #[cfg(feature = "sasl")]
 mod sasl;
@@ -35,6 +39,7 @@ mod session_lease;
 #[path = "../support/mod.rs"]
 mod support;
 mod support_tests;
+#[cfg(target_os = "linux")]
 mod system_calls;
 #[cfg(feature = "tls")]
 mod tls;

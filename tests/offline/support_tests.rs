@@ -620,6 +620,7 @@ fn eventually_panics_with_the_conditions_name() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn scripted_servers_and_proxies_leave_no_thread_and_no_descriptor() {
     process::alone(
         test_name!("scripted_servers_and_proxies_leave_no_thread_and_no_descriptor"),

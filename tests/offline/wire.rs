@@ -104,6 +104,7 @@ fn impossible_lengths_cost_the_connection() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn claimed_length_is_not_allocated() {
     process::alone(test_name!("claimed_length_is_not_allocated"), || {
         let server = odd_answer(|peer, request| {

@@ -1,9 +1,11 @@
 //! Tests that the programs and the stored data of the releases keep working.
 //! `tests/releases/run` adds the checks that need the git history.
 
+// Some helpers and imports serve only the tests that need Linux.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 #![allow(deprecated)]
 
-#[cfg(feature = "cli")]
+#[cfg(all(target_os = "linux", feature = "cli"))]
 mod command_lines;
 mod configuration;
 mod fixtures;
@@ -15,12 +17,12 @@ mod sharder;
 mod stored_data;
 #[path = "../support/mod.rs"]
 mod support;
-#[cfg(feature = "cli")]
+#[cfg(all(target_os = "linux", feature = "cli"))]
 #[path = "../cli/terminal.rs"]
 #[allow(dead_code, reason = "these tests use only a part of it")]
 mod terminal;
 // A program for the first release, which `run` builds. It is named here for `cargo fmt`.
 #[cfg(any())]
 mod writer;
-#[cfg(feature = "cli")]
+#[cfg(all(target_os = "linux", feature = "cli"))]
 mod zkctl_files;

@@ -12,11 +12,13 @@ use super::server::temporary_directory;
 use super::wait::eventually;
 
 /// The number of threads of this process.
+#[cfg(target_os = "linux")]
 pub(crate) fn threads() -> usize {
     entries("/proc/self/task")
 }
 
 /// The names of this process's threads, sorted, without those of embedded servers.
+#[cfg(target_os = "linux")]
 pub(crate) fn thread_names() -> Vec<String> {
     let tasks = fs::read_dir("/proc/self/task").expect("Linux");
     let names =
@@ -28,6 +30,7 @@ pub(crate) fn thread_names() -> Vec<String> {
 }
 
 /// The number of open descriptors of this process, without the one used for counting.
+#[cfg(target_os = "linux")]
 pub(crate) fn descriptors() -> usize {
     entries("/proc/self/fd") - 1
 }
@@ -53,6 +56,7 @@ pub(crate) fn pause(pid: u32) {
 }
 
 /// Runs `work` in a thread, and returns when that thread blocks for the first time, or has ended.
+#[cfg(target_os = "linux")]
 pub(crate) fn spawn_until_blocked<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
@@ -72,6 +76,7 @@ pub(crate) fn spawn_until_blocked<T: Send + 'static>(
 }
 
 /// Keeps all threads of this process on one CPU, where they take turns.
+#[cfg(target_os = "linux")]
 pub(crate) fn stay_on_one_cpu() {
     let script = r"cpu=$(sed -nE 's/^Cpus_allowed_list:\s*([0-9]+).*/\1/p' /proc/self/status)
         taskset -a -c -p $cpu $0 >/dev/null";
@@ -93,6 +98,7 @@ pub(crate) use test_name;
 
 /// The value of `LD_PRELOAD` that puts these functions, written in C, in front of the system's: for
 /// [`alone_with`].
+#[cfg(target_os = "linux")]
 pub(crate) fn preloaded(source: &str) -> (&'static str, OsString) {
     let library = temporary_directory().join("preloaded.so");
     let mut command = Command::new("cc");

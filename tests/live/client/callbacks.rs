@@ -111,6 +111,7 @@ fn callback_may_close_the_client() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn callback_may_drop_the_last_handle() {
     process::alone(test_name!("callback_may_drop_the_last_handle"), || {
         let own = || process::thread_names().iter().filter(|name| name.starts_with("zk-")).count();

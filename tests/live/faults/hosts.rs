@@ -195,6 +195,7 @@ fn with_names(body: impl FnOnce(SocketAddr, &dyn Fn(&str))) {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "needs user namespaces; use scripts/test"]
 fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_its_name() {
     with_names(|target, say| {
@@ -220,6 +221,7 @@ fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_it
 
 /// As in Kubernetes, where one name stands for all servers.
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "needs user namespaces; use scripts/test"]
 fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name() {
     with_names(|_, say| {
@@ -253,6 +255,7 @@ fn server_that_accepts_writes_is_found_though_a_read_only_one_has_the_same_name(
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "needs user namespaces; use scripts/test"]
 fn names_are_looked_up_anew_and_all_their_addresses_tried() {
     with_names(|target, say| {

@@ -284,6 +284,7 @@ fn deadline_passes_before_the_leader_gives_up_an_idle_session_whose_server_died(
 const CHILD: &str = "ZK_TEST_PAUSED_CLIENT";
 
 #[test]
+#[cfg(unix)]
 fn client_paused_longer_than_its_session_knows_so_before_it_has_asked_anybody() {
     if let Ok(at) = std::env::var(CHILD) {
         return paused_client(&at);

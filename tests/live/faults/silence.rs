@@ -28,6 +28,7 @@ fn paused_server_fails_a_call_and_the_client_works_again_after() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn connect_that_finds_no_server_leaves_no_thread() {
     const NAME: &str = test_name!("connect_that_finds_no_server_leaves_no_thread");
     alone(NAME, || {
@@ -47,6 +48,7 @@ fn connect_that_finds_no_server_leaves_no_thread() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "takes long; use scripts/test"]
 fn thousand_cycles_half_of_them_failing_leave_no_thread_descriptor_or_connection() {
     let name = thread::current().name().expect("a test has one").to_owned();

@@ -62,6 +62,7 @@ fn waiter_gets_the_lock_although_the_server_hides_the_release() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "takes long; use scripts/test"]
 fn idle_wait_does_not_poll() {
     let sleeps = || {

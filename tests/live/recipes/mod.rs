@@ -51,6 +51,7 @@ mod membership;
 mod old_data;
 mod outages;
 mod parent_acls;
+#[cfg(target_os = "linux")]
 mod paused;
 mod queue;
 mod refusals;

@@ -21,6 +21,7 @@ fn node(client: &Client, path: &str) -> PersistentNode {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 #[ignore = "takes long; use scripts/test"]
 fn thousand_recipes_use_one_thread_which_ends_with_them_or_with_the_client() {
     const NAME: &str =

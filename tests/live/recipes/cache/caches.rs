@@ -317,6 +317,7 @@ fn cache_goes_on_in_the_next_session_and_ends_with_the_client() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn caches_work_in_callbacks_and_their_threads_end() {
     process::alone(test_name!("caches_work_in_callbacks_and_their_threads_end"), || {
         let env = TestEnv::new();

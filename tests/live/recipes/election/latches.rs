@@ -240,6 +240,7 @@ fn listener_that_panics_is_called_again() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn thread_of_a_latch_ends_with_it() {
     process::alone(test_name!("thread_of_a_latch_ends_with_it"), || {
         let env = TestEnv::new();

@@ -165,6 +165,7 @@ fn start_child(name: &str, connect: &str) -> Ward {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn process_that_stood_still_knows_it_first_thing_and_cannot_write() {
     if let Ok(connect) = std::env::var(CHILD) {
         return child(&connect);

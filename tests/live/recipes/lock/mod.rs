@@ -6,6 +6,7 @@ mod foreign_nodes;
 mod hand_over;
 mod kinds;
 mod loss;
+#[cfg(unix)]
 mod nemesis;
 mod orphans;
 mod queue;

@@ -362,6 +362,7 @@ fn cpu_ticks() -> u64 {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn client_whose_calls_fail_without_a_connection_waits_in_a_lock_all_the_same() {
     process::alone(
         test_name!("client_whose_calls_fail_without_a_connection_waits_in_a_lock_all_the_same"),

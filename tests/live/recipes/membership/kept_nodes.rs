@@ -260,6 +260,7 @@ fn node_is_kept_while_a_callback_blocks_and_may_be_made_and_closed_in_one() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn keepers_end_with_their_handles_and_keep_no_client_alive() {
     process::alone(test_name!("keepers_end_with_their_handles_and_keep_no_client_alive"), || {
         let env = TestEnv::new();

@@ -20,6 +20,7 @@ use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::{await_children, await_watching, children};
+#[cfg(target_os = "linux")]
 use crate::support::process::spawn_until_blocked;
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::{eventually, scaled};
@@ -161,6 +162,7 @@ fn item_that_the_handler_fails_with_goes_to_the_end_or_out() {
 
 /// And what is begun is done.
 #[test]
+#[cfg(target_os = "linux")]
 fn close_waits_for_the_item_in_work_and_lets_the_others_go() {
     let env = TestEnv::new();
     let client = env.client();
