@@ -19,7 +19,7 @@ pub enum ErrorMode {
     ///
     /// In a [delay queue](crate::recipes::queue::QueueKind::Delay), it goes behind the items that
     /// are due: its new due time is the time of the failure. If the item fails again, the consumer
-    /// [skips it for a while](crate::recipes::queue::Consumer#what-it-promises).
+    /// [skips it for a while](crate::recipes::queue::Consumer#retries).
     #[default]
     Requeue,
 }

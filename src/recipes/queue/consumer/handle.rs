@@ -78,11 +78,13 @@ use crate::recipes::queue::{LockingQueue, Queue};
 ///
 /// * After the handler's first failure, the item is retried as soon as it reaches the front of the
 ///   queue. After that it has a backoff, which doubles from 0.1 s to 30 s.
-/// * For 3 s after its first failure, the items behind it wait too, so that a brief failure keeps
-///   the order. Then the consumer passes it, and any failed item behind it. Other consumers, the
-///   other threads of a pool and the rest of a batch may get ahead sooner.
+/// * A requeue moves the item to the end of its priority. For 3 s after its first failure, later
+///   priorities wait for it; then the consumer passes it. Such waits take a quarter of the time at
+///   most. Other consumers, other threads and the rest of a batch may get ahead sooner, and so may
+///   the items behind an item that was passed or could not be removed.
 /// * While no item succeeds, all retries share one more backoff: a quarter of the time that the
-///   failures have lasted, up to 30 s. Any success ends it, and new items do not wait for it.
+///   failures have lasted, up to 30 s. So each of N failing items in an otherwise idle queue may
+///   wait N times 30 s. Any success ends that backoff, and new items do not wait for it.
 /// * Retries that fail take about half of the threads' time at most.
 ///
 /// # Removing an item that keeps failing

@@ -54,7 +54,11 @@ pub(super) struct Retries {
     /// The part of that backoff that a success does not end. It leaves half of the threads' time to
     /// other items.
     min_next_retry: Instant,
-    has_last_retry_failed: bool,
+    /// The end of the last retry, if that has failed.
+    failed_retry: Option<Instant>,
+    /// Each wait behind a brief failure moves this time on by four times its length. That limits
+    /// such waits to a quarter of the time.
+    waits_paid_at: Instant,
     search: SearchPlan,
 }
 
@@ -72,8 +76,8 @@ struct SearchPlan {
     /// After a failed retry, only this item is retried. Otherwise a batch would repeat all failing
     /// items at once, and the first priority would take all retries.
     only: Option<QueueEntry>,
-    /// The item at which the search ends, because it has failed only briefly.
-    end: Option<QueueEntry>,
+    /// The item at which the search ends, because it has failed only briefly, and until when.
+    end: Option<(QueueEntry, Instant)>,
 }
 
 impl Retries {
@@ -85,7 +89,8 @@ impl Retries {
             last_success: now,
             next_retry: now,
             min_next_retry: now,
-            has_last_retry_failed: false,
+            failed_retry: None,
+            waits_paid_at: now,
             search: SearchPlan { time: now, only: None, end: None },
         }
     }
@@ -109,7 +114,7 @@ impl Retries {
             let outage = now - item.first_failure.max(self.last_success);
             self.next_retry =
                 self.next_retry.max(self.min_next_retry).max(now + outage / 4).min(latest);
-            self.has_last_retry_failed = true;
+            self.failed_retry = Some(now);
         }
         item.last_failure = now;
         if is_known || failure == ItemFailure::Stuck {
@@ -127,7 +132,7 @@ impl Retries {
     /// Records that an item has left the queue.
     pub(super) fn note_success(&mut self, key: ItemKey, now: Instant) {
         if self.items.remove(&key).is_some_and(|item| !item.backoff.is_zero()) {
-            self.has_last_retry_failed = false;
+            self.failed_retry = None;
         }
         self.last_success = now;
         self.next_retry = self.min_next_retry;
@@ -178,25 +183,25 @@ impl Retries {
                 break;
             }
         }
+        if let SearchPlan { time, end: Some((_, until)), .. } = self.search {
+            self.waits_paid_at = self.waits_paid_at.max(time) + 4 * (now.min(until) - time);
+        }
         self.search = SearchPlan { time: now, only: None, end: None };
-        if self.has_last_retry_failed {
-            // Brief failures keep their order. Of the others, the least tried item goes first.
+        if self.failed_retry.is_some() {
+            // Brief failures keep their order. Of the others, the longest due item goes first.
             let due = failed.iter().filter(|(_, item)| self.due(*item) <= now);
             let first = due.min_by_key(|(_, item)| {
-                if item.passed_from() > now {
-                    None
-                } else {
-                    Some((item.backoff, item.last_failure))
-                }
+                if item.passed_from() > now { None } else { Some(item.last_failure + item.backoff) }
             });
             self.search.only = first.map(|&(entry, _)| entry.clone());
         }
-        // Behind an item that is passed, the order is lost anyway. So a series of failing items
-        // holds the queue up only once.
+        // Behind an item that is passed, the order is lost anyway.
+        let may_wait = self.waits_paid_at < now + 3 * BRIEF_FAILURE;
         match failed.iter().find(|(entry, _)| self.skips(entry)) {
-            Some(&(entry, item)) if item.passed_from() > now => {
-                self.search.end = Some(entry.clone());
-                Some(self.due(item).min(item.passed_from()))
+            Some(&(entry, item)) if may_wait && item.passed_from() > now => {
+                let until = self.due(item).min(item.passed_from());
+                self.search.end = Some((entry.clone(), until));
+                Some(until)
             }
             _ => failed.iter().map(|(_, item)| self.due(*item)).min(),
         }
@@ -205,12 +210,18 @@ impl Retries {
     pub(super) fn skips(&self, entry: &QueueEntry) -> bool {
         let SearchPlan { time, only, end } = &self.search;
         let is_other_chosen = only.as_ref().is_some_and(|only| only != entry);
-        end.as_ref().is_some_and(|end| entry >= end)
+        end.as_ref().is_some_and(|(end, _)| entry >= end)
             || self.with_backoff(entry).is_some_and(|it| self.due(it) > *time || is_other_chosen)
     }
 
     fn due(&self, item: FailedItem) -> Instant {
-        self.next_retry.max(item.last_failure + item.backoff)
+        let own = self.min_next_retry.max(item.last_failure + item.backoff);
+        // A brief failure may have nothing to do with older ones, so only its own time counts.
+        let shared = match self.failed_retry {
+            Some(at) if item.passed_from() > self.search.time => at + (at - item.first_failure) / 4,
+            _ => self.next_retry,
+        };
+        own.max(shared.min(self.next_retry))
     }
 
     fn with_backoff(&self, entry: &QueueEntry) -> Option<FailedItem> {
@@ -286,6 +297,30 @@ mod tests {
         retries.note_success(ItemKey(9), start + 6_000 * MS);
         assert_eq!(served(&mut retries, start + 9_999 * MS), [2, 3]);
         assert_eq!(served(&mut retries, start + 10_000 * MS), [1, 2, 3]);
+    }
+
+    #[test]
+    fn old_failure_neither_delays_a_new_one_nor_starves_behind_it() {
+        let start = Instant::now();
+        let at = |seconds: u32| start + seconds * 1_000 * MS;
+        let mut retries = Retries::new(1, start);
+        [0, 100, 200].into_iter().for_each(|time| fail(&mut retries, 0, at(time), at(time)));
+        fail(&mut retries, 1, at(205), at(205));
+        assert_eq!(served(&mut retries, at(206)), [1, 2, 3]);
+        assert_eq!(served(&mut retries, at(230)), [0, 2, 3]);
+    }
+
+    #[test]
+    fn series_of_brief_failures_holds_other_items_up_for_a_quarter_of_the_time() {
+        let start = Instant::now();
+        let mut retries = Retries::new(1, start);
+        let is_held_up = |step: &u32| {
+            let now = start + *step * 100 * MS;
+            retries.note_success(ItemKey(0), now);
+            fail(&mut retries, 0, now, now);
+            served(&mut retries, now).is_empty()
+        };
+        assert!((250..300).contains(&(0..1_000).filter(is_held_up).count()));
     }
 
     #[test]
