@@ -60,7 +60,7 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// An update costs two round trips, and two more each time another process was faster. After its
 /// second conflict, an update backs off: at first for a few round trips, later for less than 1 s.
 /// Threads of one client that conflict write one after the other. If the function of one update
-/// runs for 50 ms, the other threads stop waiting for it.
+/// runs for 50 ms, plus twice its time in the last attempt, the other threads stop waiting for it.
 #[doc(alias("DistributedAtomicValue", "SharedValue"))]
 #[derive(Clone)]
 pub struct AtomicValue {

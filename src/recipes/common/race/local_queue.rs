@@ -2,7 +2,8 @@
 //!
 //! The queue only saves requests; the node's version keeps the writes correct. An update runs the
 //! user's code, which may be slow or may update the same value. So nobody waits for a call that has
-//! been in such code for [`MAX_USER_CODE_TIME`].
+//! been in such code for [`MAX_USER_CODE_TIME`], plus twice the time of its previous run. Without
+//! that addition, the newest of several slow updates would always win.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,20 +17,29 @@ use crate::error::Result;
 use crate::io::handoff::waiters::Waiters;
 
 #[derive(Debug, Default)]
-pub(super) struct LocalQueue {
+pub(crate) struct LocalQueue {
     calls: Mutex<VecDeque<Arc<QueuedCall>>>,
 }
 
 #[derive(Debug, Default)]
 struct QueuedCall {
     waiters: Waiters,
-    in_user_code_since: Mutex<Option<Instant>>,
+    /// When the user's code, which is running, counts as stalled.
+    stalls_at: Mutex<Option<Instant>>,
 }
 
 /// A call's position in the queue. Dropping the ticket leaves the queue.
-pub(super) struct Ticket<'a> {
+pub(crate) struct Ticket<'a> {
     queue: &'a LocalQueue,
     own: Arc<QueuedCall>,
+    last_run_time: Duration,
+}
+
+/// Whether a call has waited, so that its last read is out of date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Waited {
+    Yes,
+    No,
 }
 
 impl LocalQueue {
@@ -37,31 +47,40 @@ impl LocalQueue {
         self.calls.lock().is_empty()
     }
 
-    /// Waits until the caller is first, or the first call stalls in the user's code.
-    pub(super) fn join(&self, call: &Call<'_>) -> Result<Ticket<'_>> {
-        let ticket = Ticket { queue: self, own: Arc::default() };
+    pub(crate) fn join(&self) -> Ticket<'_> {
+        let ticket = Ticket { queue: self, own: Arc::default(), last_run_time: Duration::ZERO };
         self.calls.lock().push_back(ticket.own.clone());
-        let may_write = || match self.calls.lock().front() {
-            Some(first) if !Arc::ptr_eq(first, &ticket.own) && !first.has_stalled() => None,
-            _ => Some(()),
-        };
-        let waiters = [&ticket.own.waiters];
-        while call.sleep(&waiters, Deadline::after(MAX_USER_CODE_TIME), may_write)?.is_none() {}
-        Ok(ticket)
+        ticket
     }
 }
 
 impl QueuedCall {
     fn has_stalled(&self) -> bool {
-        self.in_user_code_since.lock().is_some_and(|since| since.elapsed() >= MAX_USER_CODE_TIME)
+        self.stalls_at.lock().is_some_and(|at| Instant::now() >= at)
     }
 }
 
 impl Ticket<'_> {
-    pub(super) fn run_user_code<T>(&self, code: impl FnOnce() -> T) -> T {
-        *self.own.in_user_code_since.lock() = Some(Instant::now());
+    /// Waits until this call is first, or the first call stalls in the user's code.
+    pub(crate) fn wait(&self, call: &Call<'_>) -> Result<Waited> {
+        let may_write = || match self.queue.calls.lock().front() {
+            Some(first) if !Arc::ptr_eq(first, &self.own) && !first.has_stalled() => None,
+            _ => Some(()),
+        };
+        let mut waited = Waited::No;
+        while may_write().is_none() {
+            call.sleep(&[&self.own.waiters], Deadline::after(MAX_USER_CODE_TIME), may_write)?;
+            waited = Waited::Yes;
+        }
+        Ok(waited)
+    }
+
+    pub(super) fn run_user_code<T>(&mut self, code: impl FnOnce() -> T) -> T {
+        let started = Instant::now();
+        *self.own.stalls_at.lock() = Some(started + MAX_USER_CODE_TIME + 2 * self.last_run_time);
         let result = code();
-        *self.own.in_user_code_since.lock() = None;
+        *self.own.stalls_at.lock() = None;
+        self.last_run_time = started.elapsed();
         result
     }
 }

@@ -24,7 +24,8 @@ use crate::error::Result;
 use crate::proto::stat::Stat;
 use crate::recipes::common::renewal::is_whole_acl;
 use crate::recipes::common::target::Target;
-use local_queue::{LocalQueue, Ticket};
+use local_queue::Ticket;
+pub(crate) use local_queue::{LocalQueue, Waited};
 use pause::{MAX_PAUSE, SIGNAL_INTERVAL, Signals};
 
 /// What a consumer that loses waits for, as its error names it.
@@ -55,13 +56,6 @@ pub(crate) struct Competitor<'a> {
     /// The time of the signal for which this call need not pause, or not again.
     handled_signal: Option<Instant>,
     ticket: Option<Ticket<'a>>,
-}
-
-/// Whether a call has waited, so that its last read is out of date.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waited {
-    Yes,
-    No,
 }
 
 impl Race {
@@ -182,13 +176,11 @@ impl Competitor<'_> {
 
     /// Waits behind the client's other calls, once any of them has had a conflict.
     pub(crate) fn join_local_queue(&mut self) -> Result<Waited> {
-        let is_alone = self.race.queue.is_empty();
-        if self.ticket.is_some() || (is_alone && self.conflict_count == 0) {
+        if self.conflict_count == 0 && self.race.queue.is_empty() {
             return Ok(Waited::No);
         }
         self.call.set_awaited(Some(self.awaited));
-        self.ticket = Some(self.race.queue.join(self.call)?);
-        Ok(if is_alone { Waited::No } else { Waited::Yes })
+        self.ticket.get_or_insert_with(|| self.race.queue.join()).wait(self.call)
     }
 
     /// Lets the client's other calls go ahead.
@@ -197,8 +189,8 @@ impl Competitor<'_> {
     }
 
     /// Runs code that may be slow, or may itself race for the node.
-    pub(crate) fn run_user_code<T>(&self, code: impl FnOnce() -> T) -> T {
-        match &self.ticket {
+    pub(crate) fn run_user_code<T>(&mut self, code: impl FnOnce() -> T) -> T {
+        match &mut self.ticket {
             Some(ticket) => ticket.run_user_code(code),
             None => code(),
         }

@@ -172,3 +172,17 @@ fn signal_does_not_undo_a_concurrent_change_of_the_acl() {
         assert_eq!(found, acl());
     });
 }
+
+#[test]
+fn threads_with_slow_updates_are_all_served() {
+    check(1, |sim| {
+        let counter: Counter = Counter::new(&distant_client(server(sim).0, 10 * MS), NODE).unwrap();
+        let slowly = |number| {
+            sleep(1_000 * MS);
+            Some(number + 1)
+        };
+        let update = || (0..10).for_each(|_| _ = counter.update(slowly).unwrap());
+        thread::scope(|scope| (0..8).for_each(|_| _ = scope.spawn(update)));
+        assert_eq!(counter.get().unwrap(), 80);
+    });
+}
