@@ -125,7 +125,7 @@ impl LockingQueue {
     /// Limits the number of items, including those that are held; see [bounded
     /// queues](super#bounded-queues). No limit by default.
     pub fn max_items(mut self, max: usize) -> Self {
-        self.store.items.max_items = Some(max);
+        self.store.items.set_max_items(max);
         self
     }
 

@@ -53,9 +53,10 @@
 //! * That other programs respect the limit. A put without `max_items` does not wait, and Curator's
 //!   `maxItems` relies on a list that may be out of date. But a put with a limit counts all items,
 //!   including other programs' items.
-//! * First come, first served. Each item that is taken wakes all producers that wait for room, and
-//!   the fastest producer wins. A producer that keeps losing [gets help](super#races-and-turns).
-//!   A batch gets none while smaller puts take the room that it waits for.
+//! * First come, first served, between handles. Each item that is taken wakes all producers that
+//!   wait for room, and the fastest producer wins. A producer that keeps losing [gets
+//!   help](super#races-and-turns). A batch gets none while smaller puts take the room that it waits
+//!   for.
 //!
 //! # What they promise
 //!

@@ -84,7 +84,7 @@ impl Queue {
 
     /// Limits the number of items; see [bounded queues](super#bounded-queues). No limit by default.
     pub fn max_items(mut self, max: usize) -> Self {
-        self.items.max_items = Some(max);
+        self.items.set_max_items(max);
         self
     }
 

@@ -6,7 +6,7 @@ use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::CreateMode;
 use crate::error::Result;
-use crate::recipes::common::race::Race;
+use crate::recipes::common::race::{LocalQueue, Race};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::layout::directory::QueueDirectory;
 use crate::recipes::queue::layout::kind::{QueueEntry, QueueKind};
@@ -25,6 +25,8 @@ pub(crate) struct ItemStore {
     pub(crate) caches: Arc<NameCachePool>,
     pub(crate) consumers: Arc<Race>,
     pub(crate) producers: Arc<Race>,
+    /// The puts of single items that wait for room below this handle's limit.
+    pub(crate) room_waiters: Arc<LocalQueue>,
 }
 
 impl ItemStore {
@@ -37,7 +39,13 @@ impl ItemStore {
             caches: Arc::default(),
             consumers: Arc::default(),
             producers: Arc::default(),
+            room_waiters: Arc::default(),
         }
+    }
+
+    pub(crate) fn set_max_items(&mut self, max: usize) {
+        self.max_items = Some(max);
+        self.room_waiters = Arc::default();
     }
 
     /// Changes the kind. The kind decides which children are items, so the cached names are

@@ -169,6 +169,13 @@ impl Competitor<'_> {
         self.call.back_off_after_conflicts(conflicts, attempt_time)
     }
 
+    /// Lets older calls go first, after a wait for room that began at `started`.
+    pub(crate) fn after_wait(&self, started: Instant) -> Result<()> {
+        let now = Instant::now();
+        let pause = self.race.signals.lock().pause_after_wait(self.since, now - started, now);
+        self.call.back_off(pause)
+    }
+
     /// Starts over after a wait during which there was nothing to race for.
     pub(crate) fn restart(&mut self) {
         *self = self.race.enter(self.target, self.awaited, self.call);

@@ -49,6 +49,21 @@ impl Signals {
         let head_start = signal.saturating_duration_since(since) / WAIT_PER_HEAD_START;
         Some(*self.pause_start.get_or_insert(now) + MAX_PAUSE.saturating_sub(head_start))
     }
+
+    /// Returns the pause after a wait of `wait_time` for room. Room can be so rare that one slot
+    /// for each signal is too little, so while calls starve, each slot goes to the oldest call.
+    pub(super) fn pause_after_wait(
+        &self,
+        since: Instant,
+        wait_time: Duration,
+        now: Instant,
+    ) -> Duration {
+        if self.last_signal.is_none_or(|at| at + 2 * SIGNAL_INTERVAL + wait_time < now) {
+            return Duration::ZERO;
+        }
+        let pause = MAX_PAUSE.saturating_sub((now - since) / (2 * WAIT_PER_HEAD_START));
+        pause.mul_f64(wait_time.div_duration_f64(SIGNAL_INTERVAL).min(1.0))
+    }
 }
 
 /// A far call needs two or three of its round trips within one pause.

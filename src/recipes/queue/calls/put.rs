@@ -163,6 +163,7 @@ impl ItemStore {
         let mut competitor = self.producers.enter(&self.target, NO_OTHER_WRITERS, call);
         // The node's version when the call last found the queue full.
         let mut version_when_full = None;
+        let mut room_ticket = None;
         loop {
             let started = Instant::now();
             let (data, stat) = self.read_node(consistency, call)?;
@@ -181,12 +182,22 @@ impl ItemStore {
                     }
                 }
                 call.set_awaited(None);
+                if creates.len() == 1 && matches!(when_no_room, WhenNoRoom::WaitUntil(_)) {
+                    let ticket = room_ticket.get_or_insert_with(|| self.room_waiters.join());
+                    if ticket.wait(call)? == Waited::Yes {
+                        version_when_full = None;
+                        continue;
+                    }
+                }
                 // Some of the children may not be items.
                 count = match when_no_room {
                     WhenNoRoom::Return => reader.count_at(&stat)?,
                     WhenNoRoom::WaitUntil(_) => match reader.count_or_wait(&stat, max_count)? {
                         RoomCheck::HasRoom { count } => count,
-                        RoomCheck::ReadAgain => continue,
+                        RoomCheck::ReadAgain => {
+                            competitor.after_wait(started)?;
+                            continue;
+                        }
                     },
                 };
             }

@@ -186,3 +186,20 @@ fn threads_with_slow_updates_are_all_served() {
         assert_eq!(counter.get().unwrap(), 80);
     });
 }
+
+#[test]
+fn equal_producers_share_the_rare_room_of_a_full_queue() {
+    for (sessions, threads) in [(1, 12), (12, 1)] {
+        check(1, move |sim| {
+            let (zk, _) = server(sim);
+            Calls::start(zk, TAKE, 1, 2, 1_000);
+            let open = |_| Queue::new(&distant_client(zk, 10 * MS), NODE).unwrap().max_items(3);
+            let queues = Vec::from_iter((0..sessions).map(open));
+            thread::scope(|scope| {
+                for queue in queues.iter().cycle().take(sessions * threads) {
+                    scope.spawn(|| (0..15).for_each(|_| _ = queue.put("job").unwrap()));
+                }
+            });
+        });
+    }
+}
