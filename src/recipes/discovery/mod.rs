@@ -113,7 +113,8 @@ impl Discovery {
     /// that vanished up to `window` before it, 10,000 at most. [`ServiceCache::is_fresh`] returns
     /// false then. The stale list has no time limit; the first instance that registers replaces all
     /// of it. Sessions that are cut off together expire seconds apart, so the providers' session
-    /// timeout is a good `window`.
+    /// timeout is a good `window`. A cache that is opened after the instances have vanished is
+    /// empty.
     ///
     /// A cache cannot tell an outage from a service that was stopped on purpose. A provider that
     /// must not be picked any more should disable its instance some time before it unregisters.

@@ -145,7 +145,8 @@ impl Latch {
     ///
     /// # Errors
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if another candidate leads.
-    /// * The [`failure`](Self::failure), if there is one.
+    /// * The [`failure`](Self::failure), if there is one. That includes the backoff after failed
+    ///   work, after which the latch goes on.
     pub fn wait_elected(&self, timeout: Duration) -> Result<()> {
         let deadline = Deadline::after(timeout);
         self.queue.target.run(deadline, ("wait_elected", "leadership"), |call| {

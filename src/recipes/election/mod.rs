@@ -401,6 +401,8 @@ impl Leadership {
     /// })?;
     /// # Ok::<(), zookeeper_blocking::Error>(())
     /// ```
+    ///
+    /// The leader's transactions still succeed until its function has returned, so return at once.
     pub fn step_down(&self, reason: impl fmt::Display) {
         self.0.report_work_failure(reason.to_string().into());
     }

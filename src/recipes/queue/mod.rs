@@ -32,7 +32,8 @@
 //!
 //! A queue does not count how often an item has failed. To limit the attempts, store a count in the
 //! item. The handler then replaces each item with a result, a new attempt or a dead letter. That
-//! happens in the transaction that consumes the item, and therefore exactly once:
+//! happens in the transaction that consumes the item, and therefore exactly once. (An error, a
+//! panic or a crash of the handler does not raise the count, nor does a refused operation.)
 //!
 //! [A pool of workers](crate::guide::tasks::queue) is a whole program that does this.
 //!

@@ -190,9 +190,10 @@ impl Semaphore {
     /// Acquires a lease if one is free. Returns `None` if each lease is taken, or goes to a caller
     /// that came earlier.
     ///
-    /// Callers take their leases one after the other, so this call waits for earlier callers. If
-    /// one of them does not finish within about 1 s, the free leases count as reserved for it: it
-    /// [waits for several leases](Self::acquire_many), or has died and still has its session.
+    /// Callers take their leases one after the other, so this call waits about three round trips
+    /// for each earlier caller. If one of them does not finish within about 1 s, the free leases
+    /// count as reserved for it: it [waits for several leases](Self::acquire_many), is very far
+    /// away, or has died and still has its session.
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire).

@@ -195,9 +195,9 @@ impl Contest {
 
     /// Whether the documentation promises this caller its turn.
     fn is_promised_turn(self, rival: Rival, all_round_trips: Duration) -> bool {
-        // The pauses within the default timeout serve 12 calls that are 150 ms away.
+        // The pauses within the default timeout serve 8 calls that are 150 ms away.
         let races = !matches!(self.work, Work::Lock | Work::Semaphore);
-        if races && rival.delay >= millis(20) && all_round_trips > 12 * millis(150) {
+        if races && rival.delay >= millis(20) && all_round_trips > 8 * millis(150) {
             return false;
         }
         let is_patient = rival.call_timeout == DEFAULT_TIMEOUT && !rival.cancels;
