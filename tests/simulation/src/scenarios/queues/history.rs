@@ -102,8 +102,12 @@ pub fn nodes(world: World) -> Vec<Node> {
         }
     }
     for node in &nodes {
-        let is_kept = node.acls.iter().all(|(actor, _)| *actor == Actor::Operator);
-        ensure!(world, "a recipe sets no ACL", is_kept, "{node:?}");
+        let mut before = &node.acl;
+        for (actor, acl) in &node.acls {
+            let is_kept = *actor == Actor::Operator || acl == before;
+            ensure!(world, "a recipe changes no ACL", is_kept, "{node:?}");
+            before = acl;
+        }
     }
     nodes
 }
