@@ -10,7 +10,7 @@
 //! | client | the window has as many reads as |
 //! |---|---|
 //! | any | fit into [`MAX_BYTES`] |
-//! | a holder, also | arrive within T/16 and two handshakes; at most [`MAX_GROWTH`] times the sample |
+//! | a holder, also | arrive within T/16 and two round trips, or have 64 KiB; at most [`MAX_GROWTH`] times the sample |
 //!
 //! A holder's window starts anew after a pause, because the next nodes may be larger.
 
@@ -24,8 +24,9 @@ pub(crate) struct ReadWindow {
     in_flight: usize,
     limit: usize,
     holder_limit: usize,
-    /// How long the replies in flight to a holder may take.
-    max_delay: Duration,
+    session_timeout: Duration,
+    /// The time of the handshake, or of the last small sample. No smaller window would shorten it.
+    round_trip: Duration,
     sample: Option<Sample>,
     /// The end of the last sample.
     sampled_at: Instant,
@@ -48,7 +49,8 @@ impl ReadWindow {
             in_flight: 0,
             limit: MIN_READS,
             holder_limit: MIN_READS,
-            max_delay: Duration::ZERO,
+            session_timeout: Duration::ZERO,
+            round_trip: Duration::ZERO,
             sample: None,
             sampled_at: now,
         }
@@ -61,10 +63,15 @@ impl ReadWindow {
         matches!(op, GetData | GetChildren | GetChildren2 | MultiRead)
     }
 
-    /// Sets the session timeout, and the time that the handshake took. The latter stands for the
-    /// distance to the server, which no smaller window would shorten.
+    /// Sets the session timeout, and the time that the handshake took.
     pub(crate) fn set_times(&mut self, timeout: Duration, handshake: Duration) {
-        self.max_delay = timeout / 16 + (handshake * 2).min(timeout / 4);
+        self.session_timeout = timeout;
+        self.round_trip = handshake;
+    }
+
+    /// Returns how long the replies in flight to a holder may take.
+    fn max_delay(&self) -> Duration {
+        self.session_timeout / 16 + (self.round_trip * 2).min(self.session_timeout / 4)
     }
 
     #[inline]
@@ -95,22 +102,31 @@ impl ReadWindow {
     }
 
     fn add_to_sample(&mut self, len: usize, sent: Instant, now: Instant) {
-        let sample = self.sample.get_or_insert_with(|| {
-            let since = sent.max(self.sampled_at);
-            let deadline = now + self.max_delay;
-            Sample { since, deadline, reads: self.in_flight, replies: 0, bytes: 0 }
-        });
+        let sample = match &mut self.sample {
+            Some(sample) => sample,
+            None => self.sample.insert(Sample {
+                since: sent.max(self.sampled_at),
+                deadline: now + self.max_delay(),
+                reads: self.in_flight,
+                replies: 0,
+                bytes: 0,
+            }),
+        };
         sample.replies += 1;
         sample.bytes = sample.bytes.saturating_add(len);
         if sample.replies < sample.reads && sample.bytes < MAX_BYTES && now < sample.deadline {
             return;
         }
+        let Some(sample) = self.sample.take() else { return };
+        if sample.bytes <= MAX_SMALL_SAMPLE_BYTES {
+            self.round_trip = now.saturating_duration_since(sent);
+        }
         self.limit = (MAX_BYTES / (sample.bytes / sample.replies).max(1)).max(MIN_READS);
         let took = now.saturating_duration_since(sample.since);
-        let growth = self.max_delay.div_duration_f64(took).min(MAX_GROWTH);
+        let while_small = MAX_SMALL_SAMPLE_BYTES as f64 / sample.bytes as f64;
+        let growth = self.max_delay().div_duration_f64(took).max(while_small).min(MAX_GROWTH);
         self.holder_limit =
             ((sample.replies as f64 * growth) as usize).clamp(MIN_READS, self.limit);
-        self.sample = None;
         self.sampled_at = now;
     }
 }
@@ -120,6 +136,9 @@ const MIN_READS: usize = 16;
 
 /// The size that the replies in flight should not exceed.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
+
+/// Up to this size, the time of a sample shows the distance, and not the bandwidth.
+const MAX_SMALL_SAMPLE_BYTES: usize = 64 * 1024;
 
 /// A few small nodes, such as the upper levels of a tree, say little about the nodes that follow.
 const MAX_GROWTH: f64 = 8.0;

@@ -12,6 +12,7 @@ mod locks;
 mod members;
 mod queues;
 mod races;
+mod read_window;
 mod releases;
 mod request_counts;
 mod restores;
