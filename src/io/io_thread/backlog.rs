@@ -62,8 +62,9 @@ impl IoThread {
     }
 
     pub(super) fn can_send(&self) -> bool {
-        let has_room =
-            self.machine.output().len() < MAX_OUTPUT_BYTES && !self.machine.is_saturated();
+        // A close has little time, and must not spend it on further round trips.
+        let awaits_replies = self.machine.is_saturated() && self.closing.is_none();
+        let has_room = self.machine.output().len() < MAX_OUTPUT_BYTES && !awaits_replies;
         self.machine.is_serving() && !self.is_leaving() && has_room
     }
 

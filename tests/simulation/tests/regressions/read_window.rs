@@ -29,3 +29,14 @@ fn window_grows_after_the_distance_has_grown() {
         assert!(started.elapsed() < 8 * ROUND_TRIP, "{:?}", started.elapsed());
     });
 }
+
+#[test]
+fn close_sends_the_requests_that_wait_for_the_window() {
+    with_distant_holder(|client, paths| {
+        let read = |path| client.submit(op::GetData::new(path)).unwrap();
+        let _reads = Vec::from_iter(paths.into_iter().map(read));
+        let write = client.submit(op::Create::new("/last")).unwrap();
+        client.close().unwrap();
+        write.wait().unwrap();
+    });
+}
