@@ -109,7 +109,9 @@
 // | `proto` | how requests and replies are encoded |
 // | `backoff.rs`, `deadline.rs` | how the backoff grows, and when a wait ends |
 // | `error.rs` | whether a failed call may have been applied |
+// | `logging.rs`, `log_targets.rs` | what a log line begins with, and how users filter it |
 // | `path.rs` | which paths are valid, and how the numbers of sequential nodes are sorted |
+// | `random.rs` | how random numbers stay unique among processes |
 // | `secret.rs` | how passwords are kept in memory |
 // | `text.rs` | how text files are decoded, and their limits |
 // | `capi` | what C programs get: a crate of its own |
@@ -164,8 +166,11 @@ mod error;
 pub mod fuzzing;
 pub mod guide;
 mod io;
+mod log_targets;
+mod logging;
 pub mod path;
 mod proto;
+mod random;
 pub mod recipes;
 mod secret;
 mod security;

@@ -24,8 +24,9 @@ use crate::io::io_thread::{FirstConnectionFailure, Setup};
 use crate::io::monitor::Monitor;
 use crate::io::monitor::dispatch::Monitors;
 use crate::io::when_disconnected::WhenDisconnected;
-use crate::io::{detached, random, threads};
+use crate::io::{detached, threads};
 use crate::proto::request::AuthRequest;
+use crate::random;
 use crate::secret::Secret;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::security::sasl::Sasl;

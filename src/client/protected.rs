@@ -15,8 +15,8 @@ use crate::client::op::{self, Created, Version};
 use crate::client::rules::retry::Repeat;
 use crate::client::task::background::Background;
 use crate::error::{Applied, Error, Result};
-use crate::io::random;
 use crate::path;
+use crate::random;
 
 impl Client {
     /// Creates a node with a unique name, so that it can be found again if the reply is lost. This

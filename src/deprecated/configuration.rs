@@ -1,6 +1,6 @@
 //! The constructors of `Configuration` in release ea59663.
 
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::recipes::value::Codec;
 #[cfg(feature = "serde")]
 use crate::recipes::value::from_json;

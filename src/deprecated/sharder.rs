@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use super::deadline;
 use crate::client::call::read::Existence;
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::recipes::watch::Subscription;
 use crate::recipes::{ChildrenWatch, Election, Latch, NameStyle, Queue};
 use crate::{Acl, Client, CreateMode, Error, Result, RetryPolicy, path};

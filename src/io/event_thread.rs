@@ -14,7 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use crate::io::handoff::event::{Event, ListenerId, StateCallback, WatchCallback};
-use crate::io::logging::{Label, client_log};
+use crate::logging::{Label, client_log};
 use crate::session::watches::WatchId;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 

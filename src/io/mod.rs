@@ -22,7 +22,6 @@
 //! | when does a call time out? | `client/call/wait.rs`; with a callback, `sweep_callbacks` in `io_thread/commands.rs` |
 //! | how does a caller get its reply, and who limits the requests in flight? | [`handoff`] |
 //! | how is a connection opened? | [`net`]; TLS and SASL: [`security`](crate::security) |
-//! | what does a log line begin with? | [`logging`] |
 //! | who calls the user's monitors? | [`monitor`] |
 //! | what does `detach` wait for? | [`clean_ups`] |
 //! | what if the process forks? | `is_forked` in [`shared`] |
@@ -42,12 +41,9 @@ pub(crate) mod detached;
 pub(crate) mod event_thread;
 pub(crate) mod handoff;
 pub(crate) mod io_thread;
-pub(crate) mod log_targets;
-pub(crate) mod logging;
 pub(crate) mod monitor;
 pub(crate) mod net;
 pub(crate) mod pipeline;
-pub(crate) mod random;
 pub(crate) mod registry;
 pub(crate) mod session_lease;
 pub(crate) mod shared;

@@ -11,10 +11,10 @@ use crate::io::event_thread;
 use crate::io::handoff::event::{Event, ListenerId};
 use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::io_thread::{IoThread, MIN_REPORTED_BYTES, Setup};
-use crate::io::logging::client_log;
 use crate::io::monitor::dispatch::{Dispatcher, forward_from_this_thread};
 use crate::io::monitor::thread::{self as monitor_thread, Sampler};
 use crate::io::shared::Shared;
+use crate::logging::client_log;
 use crate::session::state::SessionState;
 
 /// The threads of one client.

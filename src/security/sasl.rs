@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::ConnectError;
 #[cfg(feature = "sasl")]
-use crate::io::random;
+use crate::random;
 #[cfg(feature = "sasl")]
 use crate::secret::Secret;
 #[cfg(feature = "gssapi")]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::ClientBuilder;
 use crate::client::identities::Identities;
-use crate::io::logging::Label;
+use crate::logging::Label;
 use crate::security::Security;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::security::sasl::Sasl;

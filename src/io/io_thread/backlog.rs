@@ -8,8 +8,8 @@ use std::time::Instant;
 use super::{IoThread, MAX_OUTPUT_BYTES};
 use crate::io::command::{Sink, Submit};
 use crate::io::handoff::completion::Completion;
-use crate::io::logging::client_log;
 use crate::io::when_disconnected::WhenDisconnected;
+use crate::logging::client_log;
 use crate::session::counters::RequestOutcome;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
 

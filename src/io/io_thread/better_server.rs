@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use super::{EnsembleCheck, IoThread};
-use crate::io::log_targets::ADVICE;
-use crate::io::logging::client_log;
 use crate::io::net::probe;
+use crate::log_targets::ADVICE;
+use crate::logging::client_log;
 use crate::session::hosts::Host;
 use crate::session::probing::{ProbeKind, ProbeResult};
 use crate::session::search::{DisconnectCause, ProbeAction};

@@ -6,9 +6,9 @@ use super::{Closing, IoThread, MAX_COMMANDS_PER_TURN, MIN_SWEEP_INTERVAL, Server
 use crate::error::Error;
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
-use crate::io::log_targets::{ADVICE, OUTAGE};
-use crate::io::logging::client_log;
 use crate::io::when_disconnected::WhenDisconnected;
+use crate::log_targets::{ADVICE, OUTAGE};
+use crate::logging::client_log;
 use crate::secret::Secret;
 use crate::session::hosts::Host;
 use crate::session::link::Owner;

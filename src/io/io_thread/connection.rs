@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use super::{IoThread, ReadResult, ServerConnection};
 use crate::error::ConnectError;
-use crate::io::log_targets::OUTAGE;
-use crate::io::logging::client_log;
 use crate::io::net::dial::ConnectedSocket;
 use crate::io::net::transport;
 use crate::io::when_disconnected::WhenDisconnected;
+use crate::log_targets::OUTAGE;
+use crate::logging::client_log;
 use crate::proto::frame::FrameBuffer;
 use crate::session::features::Evidence;
 use crate::session::search::DisconnectCause;

@@ -5,8 +5,8 @@
 use std::time::Instant;
 
 use super::IoThread;
-use crate::io::logging::client_log;
 use crate::io::session_lease::{self, LeaseGuard, Loss};
+use crate::logging::client_log;
 use crate::session::state::SessionState;
 
 impl IoThread {

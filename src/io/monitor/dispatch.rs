@@ -9,8 +9,8 @@ use crossbeam_channel::Sender;
 
 use crate::error::{Error, Result};
 use crate::io::event_thread::catch_panic;
-use crate::io::logging::Label;
 use crate::io::monitor::{Monitor, RequestEvent, SessionEvent, outcome_of};
+use crate::logging::Label;
 use crate::session::state::SessionState;
 
 /// The event thread and the monitor thread own the monitors together. So the monitors are dropped

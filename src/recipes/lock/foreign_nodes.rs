@@ -3,7 +3,7 @@
 //! The check uses only the names in listings that the contender reads anyway. A name shows neither
 //! which library wrote it nor whether the node is ephemeral, so a mismatch is no error.
 
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::target::Target;

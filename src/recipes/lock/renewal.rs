@@ -11,7 +11,7 @@ use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
 use crate::client::transaction::Transaction;
 use crate::error::{Error, RecipeError, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::recipes::common::protected_node::wait_for_other_node;

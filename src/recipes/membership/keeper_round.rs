@@ -16,7 +16,7 @@ use crate::client::task::{Polled, Suspend, Turn};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::Watch;
 use crate::error::{Applied, Error, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;

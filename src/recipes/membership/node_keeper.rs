@@ -18,7 +18,7 @@ use crate::client::Client;
 use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::recipes::common::worker::FAILURE_BACKOFF;
 use crate::recipes::membership::keeper_round::KeeperRound;
 use crate::recipes::membership::keeper_state::{KeeperShared, NodeLifetime, RoundPlan};

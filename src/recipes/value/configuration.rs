@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::client::call::wait::Signal;
 use crate::error::{At, Error, RecipeError, Result};
 use crate::io::handoff::waiters::Waiters;
-use crate::io::logging::{Label, client_log};
+use crate::logging::{Label, client_log};
 use crate::proto::code::Code;
 use crate::recipes::common::freshness::Freshness;
 use crate::recipes::common::waitable::Waitable;

@@ -11,7 +11,7 @@ use crate::client::op::{self, Version};
 use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
 use crate::error::{At, Error, RecipeError, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;

@@ -1,6 +1,6 @@
 //! A ticket cache in memory.
 
-use crate::io::random;
+use crate::random;
 use crate::security::gssapi::library::Api;
 
 /// The tickets that were fetched with a keytab. They are in the memory of the library, and are

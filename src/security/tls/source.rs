@@ -16,8 +16,8 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, NamedGroup, RootCertStore};
 
 use crate::error::{ConnectError, ConnectFailure};
-use crate::io::log_targets::CERTIFICATES;
-use crate::io::logging::{Label, client_log};
+use crate::log_targets::CERTIFICATES;
+use crate::logging::{Label, client_log};
 use crate::security::tls::contents::Contents;
 use crate::security::tls::custom_verifiers::{AcceptedNames, PinnedVerifier, Trusted};
 use crate::security::tls::failure::is_before_version_3;
@@ -362,7 +362,7 @@ mod tests {
 
     #[test]
     fn file_that_was_unusable_is_read_again_though_it_looks_the_same() {
-        let file = std::env::temp_dir().join(format!("zk-ca-{:x}.pem", crate::io::random::bits()));
+        let file = std::env::temp_dir().join(format!("zk-ca-{:x}.pem", crate::random::bits()));
         // The same length and time, as after a change of its permissions.
         let write = |bytes: &[u8]| {
             fs::write(&file, bytes).unwrap();

@@ -38,7 +38,7 @@ use crate::client::task::request::{TaskRequest, WatchRequest};
 use crate::client::task::{Polled, Suspend, Task, TaskHandle, Turn};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::recipes::common::stop::StopRequest;
 use crate::recipes::common::target::Target;
 use crate::recipes::common::worker::{Worker, WorkerContext};

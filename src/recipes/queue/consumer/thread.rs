@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use crate::client::call::Call;
 use crate::error::{Applied, Error, RecipeError, Result};
-use crate::io::logging::client_log;
+use crate::logging::client_log;
 use crate::path;
 use crate::proto::code::Code;
 use crate::recipes::common::stop::StopRequest;

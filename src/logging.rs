@@ -13,12 +13,12 @@ macro_rules! client_log {
             target: $target,
             log::Level::$level,
             "{}{}",
-            $crate::io::logging::Label::prefix(&$label),
+            $crate::logging::Label::prefix(&$label),
             format_args!($($line)+)
         )
     };
     ($level:ident, $label:expr, $($line:tt)+) => {
-        $crate::io::logging::client_log!($level, $label, target: module_path!(), $($line)+)
+        $crate::logging::client_log!($level, $label, target: module_path!(), $($line)+)
     };
 }
 pub(crate) use client_log;
