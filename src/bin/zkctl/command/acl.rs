@@ -123,14 +123,16 @@ impl Change {
         self.for_each(context, |client, path| {
             loop {
                 let (mut acl, stat) = client.get_acl(path)?;
-let was_open = acl == [Entry::open()];
+                let was_open = acl == [Entry::open()];
                 self.acl.entries().for_each(|entry| change(&mut acl, &entry));
-// Keeper does that before September 2026, and its handshake has no version.
-if client.is_keeper() && was_open && acl.len() > 1 && acl.contains(&Entry::open()) {
+                // Keeper does that before September 2026, and its handshake has no version.
+                if client.is_keeper() && was_open && acl.len() > 1 && acl.contains(&Entry::open()) {
                     return Err(Failure::usage(format!(
-                        "{path}: ClickHouse Keeper may drop world:anyone:cdrwa beside other entries, which locks everybody else out; give the whole list to `acl set`"
+                        "{path}: ClickHouse Keeper may drop world:anyone:cdrwa beside other \
+                         entries, which locks everybody else out; \
+                         give the whole list to `acl set`"
                     )));
-}
+                }
                 let version = self.version.unwrap_or(stat.aversion);
                 match client.set_acl(path, acl, version) {
                     Err(error) if is_version_conflict(&error) && self.version.is_none() => {}
