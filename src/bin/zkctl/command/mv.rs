@@ -17,7 +17,8 @@ use crate::transfer::{CopyArgs, Location, move_subtree};
 ///
 /// Stop the writers of FROM first. If they delete nodes during the copy, mv fails. It deletes its
 /// copies of queue items that were taken: sequential nodes whose last sibling is still in FROM. All
-/// other copies stay, and -f warns of the nodes that only TO has.
+/// other copies stay, and -f warns of the nodes that only TO has. Do not move a single item with a
+/// second mv meanwhile: it would count as taken.
 #[derive(Args, Debug)]
 pub(crate) struct Mv {
     /// The old path: /PATH, zk://SERVERS/PATH or PROFILE:/PATH
