@@ -116,7 +116,9 @@ fn compare(world: World, stats: &Stats, made: &BTreeMap<&str, u64>, is_calm: boo
         let is_answered = !is_calm || of_op.unknown + of_op.failed == 0;
         ensure!(world, "no outcome is open without faults", is_answered, "{op} {of_op:?}");
     }
-    let history = world.zk.history();
+    let mut history = world.zk.history();
+    // The session's own empty transaction after an election is no call.
+    history.retain(|it| it.opcode != 14 || it.code != Code::Ok || !it.changes.is_empty());
     let logged = |opcodes: &[i32], codes: &[Code]| {
         let entries = history.iter().filter(|it| opcodes.contains(&it.opcode));
         entries.filter(|it| codes.contains(&it.code)).count() as u64
