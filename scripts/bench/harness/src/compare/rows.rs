@@ -48,6 +48,7 @@ const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
 const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
 const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
 const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
+const NEAR_READ: Cell = Cell { server: NEAR, ..SHARED_READ };
 const FAR_LOCK: Cell = Cell { server: FAR, ..LOCK };
 const POOL: Cell = cell(FAR, "pool-300", 32, 1_000);
 const LARGE_POOL: Cell = cell(FAR, "pool-1000", 100, 1_000);
@@ -73,7 +74,7 @@ pub const SLOWER: [Cell; 11] = [
     Cell { server: FSYNC, ..LOCK },
     Cell { server: FSYNC, ..POOL },
     Cell { server: FSYNC, ..LARGE_POOL },
-    Cell { server: NEAR, ..SHARED_READ },
+    NEAR_READ,
     Cell { server: NEAR, ..LOCK },
     Cell { server: NEAR, ..POOL },
     Cell { server: NEAR, ..LARGE_POOL },
@@ -88,8 +89,7 @@ pub const IDLE_CACHE: Cell = cell(REAL, "cache", 2_000, 1_000);
 pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
 
 /// The table of the project's README.
-pub const README: [Cell; 8] =
-    [READ, SHARED_READ, PIPELINED_READ, WRITE, SHARED_WRITE, LOCK, FAR_LOCK, SHARED_LOCK];
+pub const README: [Cell; 6] = [SHARED_READ, NEAR_READ, SHARED_WRITE, LOCK, FAR_LOCK, POOL];
 
 /// The panels of the plot, line by line.
 pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARED_LOCK];
