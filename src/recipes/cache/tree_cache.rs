@@ -64,8 +64,8 @@ use crate::recipes::watch::snapshot::NodeData;
 ///   as old as the last read of the node's data.
 /// * To follow any node while the data or the list of children of one node exceeds
 ///   [`max_reply`](crate::ClientBuilder::max_reply). The cache logs a warning, keeps its old nodes,
-///   and is not fresh. It tries again with a backoff from 1 s to 30 s, and so recovers when the node
-///   has shrunk.
+///   and is not fresh. It tries again with a backoff from 1 s to 30 s, and so recovers when the
+///   node has shrunk.
 ///
 /// # Cost
 /// Filling the cache costs one read for each node and one for each list of children, in batches of
@@ -125,7 +125,9 @@ impl Cache {
     ///
     /// Deeper nodes are neither read nor listed, so [`children`](Self::children) is empty for the
     /// last level. The server still sends a watch event when a deeper node changes, which the cache
-    /// discards. On [servers without persistent watches](Self#servers-without-persistent-watches),
+    /// discards; [`is_fresh`](Self::is_fresh) is false for that moment.
+    ///
+    /// On [servers without persistent watches](Self#servers-without-persistent-watches),
     /// each comparison reads the data of the last level again, however large it is.
     ///
     /// # Errors

@@ -77,7 +77,7 @@ use crate::recipes::queue::{LockingQueue, Queue};
 /// reported. Each consumer keeps its own record of the failures, in memory.
 ///
 /// * After the handler's first failure, the item is retried as soon as it reaches the front of the
-///   queue. After that it has a backoff, which doubles from 0.1 s to 30 s.
+///   queue. From the second failure on, it has a backoff, which doubles from 0.1 s to 30 s.
 /// * A requeue moves the item to the end of its priority. For 3 s after its first failure, later
 ///   priorities wait for it; then the consumer passes it. Such waits take a quarter of the time at
 ///   most. Other consumers, other threads and the rest of a batch may get ahead sooner, and so may
