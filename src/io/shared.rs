@@ -62,8 +62,8 @@ pub(crate) struct Shared {
     pub(crate) tasks: TaskQueue,
     pub(crate) connect_hooks: ConnectHooks,
     pub(crate) registry: Registry,
-    /// The paths on which a lock has warned of another library's nodes.
-    pub(crate) warned_lock_paths: Mutex<BTreeSet<String>>,
+    /// The paths on which a lock has warned of another library's nodes, and of unknown nodes.
+    pub(crate) warned_lock_paths: [Mutex<BTreeSet<String>>; 2],
     created_at: Instant,
     pub(crate) in_flight_limit: InFlightLimit,
     pub(crate) security: Security,
@@ -143,7 +143,7 @@ impl Shared {
             tasks: TaskQueue::default(),
             connect_hooks: ConnectHooks::default(),
             registry: Registry::default(),
-            warned_lock_paths: Mutex::default(),
+            warned_lock_paths: Default::default(),
             created_at: Instant::now(),
             in_flight_limit,
             security,

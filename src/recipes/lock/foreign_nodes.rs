@@ -10,7 +10,7 @@ use crate::recipes::common::target::Target;
 use crate::recipes::lock::who_holds::NamePattern;
 
 /// Logs a warning if a child does not fit a contender whose name has `own_mark`. `own_name` is the
-/// contender's node, if it has one. A client warns once for each path.
+/// contender's node, if it has one. A client warns once for each path and kind of mismatch.
 pub(super) fn warn_once(
     target: &Target,
     children: &ChildNames,
@@ -22,9 +22,10 @@ pub(super) fn warn_once(
         return;
     }
     let own_number = own_name.and_then(path::sequence);
-    let found = others.find_map(|name| Some((name, mismatch(name, own_mark, own_number)?)));
-    let Some((name, mismatch)) = found else { return };
-    if !note_warning(target) {
+    let found = others.filter_map(|name| Some((name, mismatch(name, own_mark, own_number)?)));
+    let worst = found.min_by_key(|(_, mismatch)| mismatch.is_unknown());
+    let Some((name, mismatch)) = worst else { return };
+    if !note_warning(target, &mismatch) {
         return;
     }
     let node = target.below(name);
@@ -47,9 +48,12 @@ pub(super) fn warn_once(
 
 /// Returns whether this is the first warning about the target's path, and within the limit. The
 /// client keeps the paths, because many programs create a new handle for each acquisition.
-fn note_warning(target: &Target) -> bool {
+///
+/// An unknown node is often harmless, so it must not use up the warnings about other families.
+fn note_warning(target: &Target, mismatch: &Mismatch) -> bool {
     let path = format!("{}{}", target.client.scope().chroot.prefix(), target.path);
-    let mut paths = target.client.shared().warned_lock_paths.lock();
+    let [other_family, unknown] = &target.client.shared().warned_lock_paths;
+    let mut paths = if mismatch.is_unknown() { unknown } else { other_family }.lock();
     paths.len() < MAX_WARNED_PATHS && paths.insert(path)
 }
 
@@ -58,6 +62,12 @@ enum Mismatch {
     OtherFamily(&'static NameFamily),
     /// The node came before the contender's node, and this crate does not recognise it.
     Unknown,
+}
+
+impl Mismatch {
+    fn is_unknown(&self) -> bool {
+        matches!(self, Self::Unknown)
+    }
 }
 
 fn mismatch(name: &str, own_mark: &str, own_number: Option<i32>) -> Option<Mismatch> {

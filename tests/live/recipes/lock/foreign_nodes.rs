@@ -86,5 +86,9 @@ fn client_warns_of_at_most_32_paths() {
             try_lock(&client, &path, NameStyle::Kazoo);
         }
         assert_eq!(warnings().len(), 32);
+        // Unknown nodes do not hide a contender of another library.
+        create_sequential(&client, "/0", "_c_1-lock-");
+        try_lock(&client, "/0", NameStyle::Kazoo);
+        assert_eq!(warnings().len(), 1);
     });
 }
