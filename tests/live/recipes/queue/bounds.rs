@@ -311,7 +311,8 @@ fn those_who_wait_for_room_ask_only_when_something_changed() {
     proxy.reset_counts();
     let waiting: Vec<_> = (0..WAITING)
         .map(|_| {
-            let own = ours.clone();
+            // Clones of one handle would wait behind each other, with one watch.
+            let own = queue(&client, 1);
             thread::spawn(move || own.put("y").expect("room in time"))
         })
         .collect();
