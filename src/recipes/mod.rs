@@ -104,7 +104,8 @@
 //! A call that loses until its deadline gets `TimedOut`, also `try_take`, `try_get` and `try_put`.
 //! Nothing helps it if one attempt takes over 1 s, if it lacks the ADMIN permission on the node
 //! (for `get`: the holds' parent), or if it takes from a bounded [`Queue`]. Kazoo, Curator,
-//! releases before 0.1.4, and handles that are new or were idle for 2 s do not pause.
+//! releases before 0.1.4, and handles that are new or were idle for 2 s do not pause. A rival with
+//! a timeout below 2 s pauses for half of it at most, which can be too short for a far call.
 //!
 //! # What all recipes promise
 //!

@@ -194,7 +194,12 @@ impl Contest {
     }
 
     /// Whether the documentation promises this caller its turn.
-    fn is_promised_turn(self, rival: Rival, all_round_trips: Duration) -> bool {
+    fn is_promised_turn(self, rival: Rival, all: &[Caller], all_round_trips: Duration) -> bool {
+        // A call pauses for at most half its remaining time, which can be too short for a far take.
+        let has_short_pauses = all.iter().any(|it| it.rival.call_timeout < DEFAULT_TIMEOUT);
+        if self.work == Work::Take && rival.delay >= millis(60) && has_short_pauses {
+            return false;
+        }
         // The pauses within the default timeout serve 8 calls that are 150 ms away.
         let races = !matches!(self.work, Work::Lock | Work::Semaphore);
         if races && rival.delay >= millis(20) && all_round_trips > 8 * millis(150) {
@@ -212,8 +217,10 @@ impl Contest {
         let mut is_enough = ledger.callers.len() == threads
             && (ledger.turns >= 150 && now > secs(4) || now > secs(40));
         let round_trips = ledger.callers.iter().map(|it| round_trip(it.rival.delay)).sum();
-        for caller in
-            ledger.callers.iter().filter(|it| self.is_promised_turn(it.rival, round_trips))
+        for caller in ledger
+            .callers
+            .iter()
+            .filter(|it| self.is_promised_turn(it.rival, &ledger.callers, round_trips))
         {
             // The oldest calls win first, each with about three round trips, in a quarter of the
             // time.
