@@ -2,8 +2,8 @@
 //! restart. [`fresh_chroot`] uses the server that all non-destructive tests of a process share.
 //! `ZK_TEST_SERVERS` turns that server into an ensemble of the given size.
 //!
-//! They are those of the feature `testing` ([`embedded`]), or with `ZK_TEST_APACHE=1` Apache's
-//! ([`apache`]).
+//! The servers come from the feature `testing` ([`embedded`]), or with `ZK_TEST_APACHE=1` from
+//! Apache ([`apache`]).
 //!
 //! Dropping stops the servers and removes their directory. If the test process is killed, even by
 //! -9, the [`watchdog`] does the same. A test that fails prints the end of each server's log, and

@@ -21,7 +21,7 @@
 //! Equal numbers occur in two ways:
 //! * When this crate downgrades a writer, the new reader gets the writer's number. So exclusive
 //!   contenders sort before shared contenders, and no reader holds beside a writer. (Curator 5.4
-//!   gives its reader a new number, so no waiting writer can tell that this reader holds.)
+//!   gives its reader a new number, so a waiting writer does not wait for that reader.)
 //! * An exhausted parent assigns the same number again and again. So the name breaks the tie, in
 //!   the same way for every client.
 //!
