@@ -52,6 +52,8 @@ pub(crate) struct Shared {
     /// The time until which the session is certainly valid, in nanoseconds since `created_at`; 0 if
     /// there is no such time.
     lease_until: AtomicU64,
+    /// The time at which a server's bytes last arrived, in nanoseconds since `created_at`.
+    last_received: AtomicU64,
     watch_count: AtomicUsize,
     /// The number of requests that recipes have sent and then abandoned. The server may not have
     /// processed these requests yet.
@@ -136,6 +138,7 @@ impl Shared {
             last_zxid: AtomicI64::new(0),
             timeout_ms: AtomicU64::new(0),
             lease_until: AtomicU64::new(0),
+            last_received: AtomicU64::new(0),
             watch_count: AtomicUsize::new(0),
             abandoned_in_flight: AtomicUsize::new(0),
             waiters: Waiters::default(),
@@ -248,11 +251,20 @@ impl Shared {
     pub(crate) fn publish_progress(&self, zxid: i64, lease: Option<Instant>, watches: usize) {
         self.last_zxid.store(zxid, Ordering::Release);
         self.watch_count.store(watches, Ordering::Release);
-        let nanos = lease.map_or(0, |until| {
-            let since = until.saturating_duration_since(self.created_at);
-            u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
-        });
-        self.lease_until.store(nanos, Ordering::Release);
+        self.lease_until.store(lease.map_or(0, |until| self.nanos_at(until)), Ordering::Release);
+    }
+
+    pub(crate) fn publish_last_received(&self, now: Instant) {
+        self.last_received.store(self.nanos_at(now), Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_received(&self) -> Instant {
+        self.created_at + Duration::from_nanos(self.last_received.load(Ordering::Relaxed))
+    }
+
+    fn nanos_at(&self, time: Instant) -> u64 {
+        let since = time.saturating_duration_since(self.created_at);
+        u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
     }
 
     pub(crate) fn last_zxid(&self) -> i64 {

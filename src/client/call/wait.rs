@@ -274,8 +274,12 @@ impl Call<'_> {
 
     /// Returns the error of a call that has ended with `call_error`, while it waited for a reply
     /// `since` that time. The error depends on whether the server counts as silent.
-    pub(super) fn explain_missing_reply(&self, since: Instant, call_error: Error) -> Error {
+    pub(super) fn explain_missing_reply(&self, mut since: Instant, call_error: Error) -> Error {
         let has_met_rivals = self.progress.awaited.get().is_some();
+        if has_met_rivals {
+            // The request may wait behind the client's other reads, which the server is answering.
+            since = since.max(self.client().shared().last_received());
+        }
         self.progress.reply_times.note_no_reply(since.elapsed(), has_met_rivals);
         self.check().err().unwrap_or(call_error)
     }

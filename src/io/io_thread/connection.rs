@@ -128,6 +128,7 @@ impl IoThread {
                     connection.readable =
                         !IS_EDGE_TRIGGERED || n == room || connection.is_read_closed;
                     self.machine.received(n, now);
+                    self.shared.publish_last_received(now);
                     if let Err(disconnect) = self.handle_frames(now) {
                         self.on_disconnect(disconnect, now);
                         return ReadResult::ConnectionEnded;

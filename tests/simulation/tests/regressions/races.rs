@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{Counter, LockingQueue, Queue};
+use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue, Queue};
 use zookeeper_blocking::testing::{Ensemble, Operation, Trigger};
 use zookeeper_blocking::{Acl, Client, Permissions, RecipeError, Version};
 use zookeeper_sim::{Sim, check};
@@ -147,6 +147,28 @@ fn try_put_that_always_loses_names_its_rivals() {
         let queue = Queue::new(&distant_client(zk, 200 * MS), NODE).unwrap().max_items(9);
         let error = queue.try_put("job").unwrap_err();
         assert!(matches!(error.recipe(), Some(RecipeError::TimedOut { .. })), "{error}");
+        assert!(error.to_string().contains("other writers"), "{error}");
+    });
+}
+
+#[test]
+fn loser_names_its_rivals_while_its_read_waits_behind_a_bulk_read() {
+    check(3, |sim| {
+        let (zk, admin) = server(sim);
+        let client = distant_client(zk, 400 * MS);
+        let _guard = Lock::new(&client, "/lock").unwrap().acquire().unwrap();
+        let lose = |_| {
+            admin.set_data(NODE, "1", Version::Any).unwrap();
+            let client = client.clone();
+            // These reads follow the write, and fill a holder's window for four round trips.
+            thread::spawn(move || {
+                sleep(200 * MS);
+                client.get_many((0..3_000).map(|number| format!("/{number}")))
+            });
+            Some(2)
+        };
+        let counter: Counter = Counter::new(&client, NODE).unwrap();
+        let error = counter.update_timeout(2_000 * MS, lose).unwrap_err();
         assert!(error.to_string().contains("other writers"), "{error}");
     });
 }
