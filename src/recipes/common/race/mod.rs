@@ -26,7 +26,7 @@ use crate::recipes::common::renewal::is_whole_acl;
 use crate::recipes::common::target::Target;
 use local_queue::Ticket;
 pub(crate) use local_queue::{LocalQueue, Waited};
-use pause::{MAX_PAUSE, SIGNAL_INTERVAL, Signals};
+use pause::{MAX_PAUSE, STARVING_TIME, Signals};
 
 /// What a consumer that loses waits for, as its error names it.
 pub(crate) const NO_OTHER_CONSUMERS: &str = "a moment without other consumers";
@@ -158,7 +158,7 @@ impl Competitor<'_> {
 
     /// Whether the call has lost for so long that it must not sleep through a pause of its rivals.
     pub(crate) fn is_starving(&self) -> bool {
-        self.since.elapsed() >= SIGNAL_INTERVAL
+        self.since.elapsed() >= STARVING_TIME
     }
 
     /// Records a writer's conflict in an attempt that lasted `attempt_time`, and backs off.

@@ -20,9 +20,11 @@ impl Signals {
     /// client was idle before the call: then the signal may be old, and the client is no obstacle.
     pub(super) fn note_read(&mut self, version: i32, call_start: Instant, now: Instant) {
         let Some((last_version, read_at)) = self.last_read.replace((version, now)) else { return };
-        let is_busy = call_start < read_at + 2 * MAX_PAUSE;
-        // Another program may set the ACL more often than any caller asks.
-        let is_too_soon = self.last_signal.is_some_and(|at| now + MAX_PAUSE < at + SIGNAL_INTERVAL);
+        let is_busy = call_start < read_at + MAX_PAUSE;
+        // Another program may set the ACL more often than any caller asks. The tolerance is for a
+        // client that has seen the last signal late.
+        let is_too_soon =
+            self.last_signal.is_some_and(|at| now + MAX_PAUSE / 2 < at + SIGNAL_INTERVAL);
         if !is_busy {
             self.last_signal = None;
         } else if version != last_version && !is_too_soon {
@@ -32,9 +34,10 @@ impl Signals {
     }
 
     /// Whether a call that has been losing since `since` must send a signal. Every signal restarts
-    /// this wait in all clients, which bounds the signals of the whole fleet.
+    /// the interval in all clients, which bounds the signals of the whole fleet.
     pub(super) fn is_signal_due(&self, since: Instant, now: Instant) -> bool {
-        now >= self.last_signal.map_or(since, |at| at.max(since)) + SIGNAL_INTERVAL
+        now >= since + STARVING_TIME
+            && self.last_signal.is_none_or(|at| now >= at + SIGNAL_INTERVAL)
     }
 
     /// Whether no older call starves: it would have sent a signal after `since`.
@@ -66,15 +69,18 @@ impl Signals {
     }
 }
 
-/// A far call needs two or three of its round trips within one pause.
-pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// A far call needs two to four of its round trips within one pause.
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
+
+/// A call starves once it has lost for this long.
+pub(super) const STARVING_TIME: Duration = Duration::from_secs(4);
 
 /// The least time between two signals. Pauses thus take at most a quarter of the time.
-pub(super) const SIGNAL_INTERVAL: Duration = MAX_PAUSE.saturating_mul(4);
+const SIGNAL_INTERVAL: Duration = MAX_PAUSE.saturating_mul(4);
 
-/// A call that has lost for 16 s does not pause. It then has three more signals within the default
-/// timeout.
-const WAIT_PER_HEAD_START: u32 = 16;
+/// A call that has lost for 20 s does not pause. It then has at least one more signal within the
+/// default timeout.
+const WAIT_PER_HEAD_START: u32 = 10;
 
 #[cfg(test)]
 mod tests {
@@ -94,7 +100,7 @@ mod tests {
 
     #[test]
     fn frequent_changes_of_the_acl_cause_few_pauses() {
-        assert_eq!(pauses(0..9), [1, 4, 7]);
+        assert_eq!(pauses(0..16), [1, 2, 8, 9, 15]);
     }
 
     #[test]

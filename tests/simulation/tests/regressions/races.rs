@@ -94,6 +94,20 @@ fn far_callers_are_served_and_cost_the_fleet_about_a_quarter() {
 }
 
 #[test]
+fn caller_whose_attempt_takes_over_a_second_is_served() {
+    for (open, round_trip) in [(ADD, 600), (GET, 300)] {
+        check(1, move |sim| {
+            let (zk, admin) = server(sim);
+            Queue::new(&admin, NODE).unwrap().put_many(["job"; 2_000]).unwrap();
+            Calls::start(zk, open, 2, 10, 50);
+            let far = Calls::start(zk, open, 1, round_trip, 10);
+            far.rate_during(40);
+            far.assert_served(3);
+        });
+    }
+}
+
+#[test]
 fn far_callers_that_cannot_win_cost_no_more_than_that() {
     check(1, |sim| {
         let (zk, _) = server(sim);
@@ -188,7 +202,7 @@ fn signal_does_not_undo_a_concurrent_change_of_the_acl() {
         proxy.before(Trigger::new(Operation::SetAcl, NODE), change).unwrap();
         let counter: Counter = Counter::new(&proxy.client().unwrap(), NODE).unwrap();
         let lose = |_| admin.set_data(NODE, "1", Version::Any).ok().map(|_| 2);
-        counter.update_timeout(12_000 * MS, lose).unwrap_err();
+        counter.update_timeout(16_000 * MS, lose).unwrap_err();
         let (found, stat) = admin.get_acl(NODE).unwrap();
         assert!(is_changed.load(SeqCst) && stat.aversion == 2, "{stat:?}");
         assert_eq!(found, acl());
