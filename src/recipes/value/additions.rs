@@ -204,13 +204,14 @@ impl Additions {
         }
         loop {
             let started = Instant::now();
-            let (before, stat) = value.read(call)?;
+            let (before, stat) = value.read_in_race(&mut competitor, call)?;
             let note_rivals = || self.queue.lock().note_rivals();
             if competitor.before_write_with(&stat.unwrap_or_default(), note_rivals)? == Waited::Yes
             {
                 continue;
             }
             let Ok(after) = (own.add_to)(&before) else { return Ok(NextAction::AddAlone) };
+            competitor.read_ahead()?;
 
             // A batched addition cannot be taken back, so the write must not wait once the batch is
             // made: not for the throttle, for a quorum, or for the parents of a missing node.

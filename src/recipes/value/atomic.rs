@@ -332,13 +332,18 @@ impl AtomicValue {
         change: &mut impl FnMut(&[u8]) -> Result<Option<Vec<u8>>>,
     ) -> Result<Option<Change<Vec<u8>>>> {
         let (before, stat) = loop {
-            let (data, stat) = if *needs_sync { self.read_synced(call)? } else { self.read(call)? };
+            let (data, stat) = if *needs_sync {
+                self.read_synced(call)?
+            } else {
+                self.read_in_race(competitor, call)?
+            };
             if competitor.before_write(&stat.unwrap_or_default())? == Waited::No {
                 break (data, stat);
             }
         };
         let changed = competitor.run_user_code(|| change(&before));
         if let Ok(Some(after)) = changed {
+            competitor.read_ahead()?;
             return match self.compare_and_set(stat.as_ref(), &after, Repeat::IfNotApplied, call)? {
                 CasOutcome::Applied => Ok(Some(Change { before, after, lost: 0 })),
                 CasOutcome::NotApplied => Ok(None),
@@ -452,6 +457,18 @@ impl AtomicValue {
             Ok((data, stat)) => Ok((data, Some(stat))),
             Err(error) if error.is_no_node() => Ok((Vec::new(), None)),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Like [`read`](Self::read), but prefers what `competitor` has read ahead.
+    pub(super) fn read_in_race(
+        &self,
+        competitor: &mut Competitor<'_>,
+        call: &Call<'_>,
+    ) -> Result<(Vec<u8>, Option<Stat>)> {
+        match competitor.take_read_ahead() {
+            Some((data, stat)) => Ok((data, Some(stat))),
+            None => self.read(call),
         }
     }
 

@@ -274,7 +274,11 @@ impl<T> Modeled<T> {
         loop {
             competitor.join_local_queue()?;
             let started = Instant::now();
-            let read = if needs_sync { self.read_synced(call) } else { self.read(call) };
+            let read = match competitor.take_read_ahead() {
+                _ if needs_sync => self.read_synced(call),
+                Some((bytes, stat)) => self.decode(&bytes, call.at()).map(|value| (value, stat)),
+                None => self.read(call),
+            };
             let (value, stat) = match read {
                 // A server that lags may show data that has been replaced.
                 Err(Error::Recipe { why: RecipeError::Unreadable, .. }) if !needs_sync => {
@@ -298,7 +302,9 @@ impl<T> Modeled<T> {
                 }
                 continue;
             };
-            match self.set_in_call(&self.encode("update", &value)?, stat.version.into(), call) {
+            let bytes = self.encode("update", &value)?;
+            competitor.read_ahead()?;
+            match self.set_in_call(&bytes, stat.version.into(), call) {
                 Err(error) if error.code() == Some(Code::BadVersion) => {
                     competitor.back_off(started.elapsed())?;
                 }

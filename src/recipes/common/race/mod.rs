@@ -13,13 +13,14 @@
 mod local_queue;
 mod pause;
 
+use std::mem;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::client::call::Call;
-use crate::client::op;
 use crate::client::rules::retry::Repeat;
+use crate::client::{Pending, op};
 use crate::error::Result;
 use crate::proto::stat::Stat;
 use crate::recipes::common::renewal::is_whole_acl;
@@ -56,6 +57,14 @@ pub(crate) struct Competitor<'a> {
     /// The time of the signal for which this call need not pause, or not again.
     handled_signal: Option<Instant>,
     ticket: Option<Ticket<'a>>,
+    read_ahead: ReadAhead,
+}
+
+/// Whether a writer sends the read for its next attempt together with its write.
+enum ReadAhead {
+    Off,
+    Wanted,
+    Sent(Pending<(Vec<u8>, Stat)>),
 }
 
 impl Race {
@@ -76,6 +85,7 @@ impl Race {
             last_request: None,
             handled_signal: None,
             ticket: None,
+            read_ahead: ReadAhead::Off,
         }
     }
 }
@@ -164,9 +174,38 @@ impl Competitor<'_> {
     /// Records a writer's conflict in an attempt that lasted `attempt_time`, and backs off.
     pub(crate) fn back_off(&mut self, attempt_time: Duration) -> Result<()> {
         self.note_conflict()?;
+        if self.is_starving() && attempt_time >= MIN_SLOW_ATTEMPT {
+            if let ReadAhead::Off = self.read_ahead {
+                self.read_ahead = ReadAhead::Wanted;
+            }
+            return Ok(());
+        }
+        self.read_ahead = ReadAhead::Off;
         // The backoff after very many conflicts is short.
         let conflicts = if self.is_starving() { u32::MAX } else { self.conflict_count };
         self.call.back_off_after_conflicts(conflicts, attempt_time)
+    }
+
+    /// Call this right before a conditional write of the node. A far call that starves then needs
+    /// one round trip for each attempt instead of two, so more such calls succeed in one pause.
+    pub(crate) fn read_ahead(&mut self) -> Result<()> {
+        if let ReadAhead::Wanted = self.read_ahead {
+            let Target { client, path, .. } = self.target;
+            self.read_ahead = ReadAhead::Sent(self.call.submit(client, op::GetData::new(&**path))?);
+        }
+        Ok(())
+    }
+
+    /// Returns the node as it was just before the last write, if it was
+    /// [read ahead](Self::read_ahead). Otherwise the caller must read it.
+    pub(crate) fn take_read_ahead(&mut self) -> Option<(Vec<u8>, Stat)> {
+        match mem::replace(&mut self.read_ahead, ReadAhead::Wanted) {
+            ReadAhead::Sent(read) => self.call.wait(read).ok(),
+            unsent => {
+                self.read_ahead = unsent;
+                None
+            }
+        }
     }
 
     /// Lets older calls go first, after a wait for room that began at `started`.
@@ -203,3 +242,6 @@ impl Competitor<'_> {
         }
     }
 }
+
+/// A starving writer whose attempts take this long reads ahead, and needs no backoff.
+const MIN_SLOW_ATTEMPT: Duration = Duration::from_millis(100);

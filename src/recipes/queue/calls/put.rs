@@ -166,7 +166,10 @@ impl ItemStore {
         let mut room_ticket = None;
         loop {
             let started = Instant::now();
-            let (data, stat) = self.read_node(consistency, call)?;
+            let (data, stat) = match competitor.take_read_ahead() {
+                Some(node) => node,
+                None => self.read_node(consistency, call)?,
+            };
             consistency = Consistency::MayLag;
             let mut count = usize::try_from(stat.num_children).unwrap_or(0);
             if count > max_count {
@@ -216,6 +219,7 @@ impl ItemStore {
             if competitor.before_write(&stat)? == Waited::Yes {
                 continue;
             }
+            competitor.read_ahead()?;
             let rewrite =
                 Transaction::new().set_data(&*self.target.path, data.as_slice(), stat.version);
             let transaction = creates.iter().cloned().fold(rewrite, Transaction::op);

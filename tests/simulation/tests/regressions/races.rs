@@ -21,6 +21,10 @@ const ADD: Open = |client| {
     let counter: Counter = Counter::new(client, NODE).unwrap();
     Box::new(move || counter.add(1).is_ok())
 };
+const UPDATE: Open = |client| {
+    let counter: Counter = Counter::new(client, NODE).unwrap();
+    Box::new(move || counter.update(|number| Some(number + 1)).is_ok())
+};
 const TAKE: Open = |client| {
     let queue = Queue::new(client, NODE).unwrap();
     Box::new(move || queue.take().is_ok())
@@ -89,6 +93,19 @@ fn far_callers_are_served_and_cost_the_fleet_about_a_quarter() {
             let together = near.rate_during(40);
             assert!(together > 0.7 * alone, "{alone} a second, then {together}");
             far.assert_served(6);
+        });
+    }
+}
+
+#[test]
+fn sixteen_far_writers_are_served_within_the_default_timeout() {
+    for open in [ADD, UPDATE] {
+        check(1, move |sim| {
+            let (zk, _) = server(sim);
+            Calls::start(zk, open, 2, 10, 50);
+            let far = Calls::start(zk, open, 16, 130, 10);
+            far.rate_during(120);
+            far.assert_served(64);
         });
     }
 }
