@@ -14,6 +14,7 @@ mod local_queue;
 mod pause;
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -22,6 +23,8 @@ use crate::client::call::Call;
 use crate::client::rules::retry::Repeat;
 use crate::client::{Pending, op};
 use crate::error::Result;
+use crate::logging::client_log;
+use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::renewal::is_whole_acl;
 use crate::recipes::common::target::Target;
@@ -40,6 +43,8 @@ pub(crate) const NO_OTHER_WRITERS: &str = "a moment without other writers";
 pub(crate) struct Race {
     signals: Mutex<Signals>,
     queue: LocalQueue,
+    /// Whether the log has said that this client may not send signals.
+    has_warned: AtomicBool,
 }
 
 /// One call's part in a race.
@@ -151,12 +156,26 @@ impl Competitor<'_> {
     fn send_signal(&self, seen: &Stat) -> Option<Stat> {
         let Target { client, path, .. } = self.target;
         let (acl, stat) = self.call.read(client, op::GetAcl::new(&**path)).ok()?;
-        if stat.aversion != seen.aversion || !is_whole_acl(&acl) {
+        if stat.aversion != seen.aversion {
             return None;
         }
-        // The version keeps this write from undoing an operator's change.
-        let set = op::SetAcl::new(&**path, acl).version(stat.aversion);
-        self.call.auxiliary().write(client, set, Repeat::Never).ok()
+        if is_whole_acl(&acl) {
+            // The version keeps this write from undoing an operator's change.
+            let set = op::SetAcl::new(&**path, acl).version(stat.aversion);
+            match self.call.auxiliary().write(client, set, Repeat::Never) {
+                Err(error) if error.code() == Some(Code::NoAuth) => {}
+                sent => return sent.ok(),
+            }
+        }
+        if !self.race.has_warned.swap(true, Ordering::Relaxed) {
+            client_log!(
+                Warn,
+                client.label(),
+                "a call keeps losing the race for {path}, and may time out. Grant this client the \
+                 ADMIN permission on that node, so that it can ask its rivals to pause"
+            );
+        }
+        None
     }
 
     /// Records that another caller was faster. Fails at the deadline.
