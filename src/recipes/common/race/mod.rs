@@ -30,7 +30,7 @@ use crate::recipes::common::renewal::is_whole_acl;
 use crate::recipes::common::target::Target;
 use local_queue::Ticket;
 pub(crate) use local_queue::{LocalQueue, Waited};
-use pause::{MAX_PAUSE, STARVING_TIME, Signals};
+use pause::{STARVING_TIME, Signals};
 
 /// What a consumer that loses waits for, as its error names it.
 pub(crate) const NO_OTHER_CONSUMERS: &str = "a moment without other consumers";
@@ -113,7 +113,7 @@ impl Competitor<'_> {
         }
         let now = Instant::now();
         let mut signals = self.race.signals.lock();
-        let pause_end = signals.pause_end(self.since, now).unwrap_or(now);
+        let pause_end = signals.pause_end(self.since, self.call.deadline().0, now).unwrap_or(now);
         if pause_end <= now || signals.last_signal == self.handled_signal {
             return Ok(Waited::No);
         }
@@ -121,9 +121,7 @@ impl Competitor<'_> {
         drop(signals);
         self.call.set_awaited(Some(self.awaited));
         before_pause();
-        // The pause must not cause a timeout.
-        let left = self.call.deadline().0.map(|end| end.saturating_duration_since(now));
-        self.call.pause((pause_end - now).min(left.map_or(MAX_PAUSE, |left| left / 2)))?;
+        self.call.pause(pause_end - now)?;
         Ok(Waited::Yes)
     }
 

@@ -47,10 +47,27 @@ impl Signals {
 
     /// Returns the end of the pause for a call that has been losing since `since`. The longer the
     /// call had lost at the signal, the sooner it goes on. So the oldest calls win first.
-    pub(super) fn pause_end(&mut self, since: Instant, now: Instant) -> Option<Instant> {
+    ///
+    /// A call with a close `deadline` pauses for half its remaining time. But threads that wait
+    /// behind each other have little time left, and would leave no gap for a far call. So no call
+    /// goes on within half its timeout from the pause's start, unless it starves itself.
+    pub(super) fn pause_end(
+        &mut self,
+        since: Instant,
+        deadline: Option<Instant>,
+        now: Instant,
+    ) -> Option<Instant> {
         let signal = self.last_signal?;
         let head_start = signal.saturating_duration_since(since) / WAIT_PER_HEAD_START;
-        Some(*self.pause_start.get_or_insert(now) + MAX_PAUSE.saturating_sub(head_start))
+        let start = *self.pause_start.get_or_insert(now);
+        let end = start + MAX_PAUSE.saturating_sub(head_start);
+        let Some(deadline) = deadline else { return Some(end) };
+        let half_from = |time| (deadline.saturating_duration_since(time) / 2).min(MAX_PAUSE);
+        let mut latest_end = now + half_from(now);
+        if now < since + STARVING_TIME {
+            latest_end = latest_end.max(start + half_from(since));
+        }
+        Some(end.min(latest_end))
     }
 
     /// Returns the pause after a wait of `wait_time` for room. Room can be so rare that one slot
@@ -70,7 +87,7 @@ impl Signals {
 }
 
 /// A far call needs two to four of its round trips within one pause.
-pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// A call starves once it has lost for this long.
 pub(super) const STARVING_TIME: Duration = Duration::from_secs(4);
@@ -93,7 +110,7 @@ mod tests {
         let must_pause = |second: &u32| {
             let now = start + Duration::from_secs((*second).into());
             signals.note_read(*second as i32, now, now);
-            signals.pause_end(now, now) > Some(now)
+            signals.pause_end(now, None, now) > Some(now)
         };
         calls.filter(must_pause).collect()
     }

@@ -155,6 +155,22 @@ fn producers_of_a_full_queue_are_served_and_do_not_pause_its_consumer() {
 }
 
 #[test]
+fn far_producer_is_served_beside_many_threads_with_a_short_timeout() {
+    check(2, |sim| {
+        let (zk, _) = server(sim);
+        Calls::start(zk, TAKE, 1, 0, 40);
+        let impatient = distant_client(zk, 4 * MS).with_timeout(1_000 * MS);
+        let queue = Queue::new(&impatient, NODE).unwrap().max_items(3);
+        for queue in vec![queue; 20] {
+            thread::spawn(move || while !queue.put("job").is_err_and(|it| it.is_terminal()) {});
+        }
+        let far = Calls::start(zk, PUT, 1, 150, 0);
+        far.rate_during(40);
+        far.assert_served(3);
+    });
+}
+
+#[test]
 fn threads_of_one_handle_put_without_racing_and_find_the_room() {
     check(2, |sim| {
         let client = distant_client(server(sim).0, 60 * MS);
