@@ -97,15 +97,14 @@
 //!
 //! Locks serve their callers in turn. Consumers, bounded producers and the writers of a value race,
 //! and the nearest client usually wins. A call that has lost for 4 s writes the node's ACL back
-//! unchanged. Busy rivals see the new ACL version and pause for up to 2 s, about a quarter of their
-//! time at most, and the oldest calls go on first. With a round trip of 150 ms, the default timeout
-//! suffices for about 12 such writers or 8 consumers at once.
+//! unchanged. Busy rivals then pause for up to 2 s in every 8 s, and the oldest calls go on first.
+//! At a round trip of 150 ms, the default timeout suffices for 16 such calls, or 8 calls of `take`.
 //!
 //! A call that loses until its deadline gets `TimedOut`, also `try_take`, `try_get` and `try_put`.
-//! Nothing helps it if one attempt takes over 2 s, if it lacks the ADMIN permission on the node
-//! (for `get`: the holds' parent), or if it takes from a bounded [`Queue`]. Kazoo, Curator,
-//! releases before 0.1.4, and handles that are new or were idle for 2 s do not pause. A rival with
-//! a timeout below 4 s pauses for half of it at most, which can be too short for a far call.
+//! Nothing helps it if one attempt takes about 2 s, if it takes from a bounded [`Queue`], or if it
+//! lacks the ADMIN permission on the node (for `get`: the holds' parent), which logs a warning.
+//! Kazoo, Curator, releases before 0.1.4, and handles that are new or were idle for 2 s do not
+//! pause. A rival pauses for at most half its timeout, which may not suffice for a far call.
 //!
 //! # What all recipes promise
 //!

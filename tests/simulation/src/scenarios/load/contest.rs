@@ -195,14 +195,15 @@ impl Contest {
 
     /// Whether the documentation promises this caller its turn.
     fn is_promised_turn(self, rival: Rival, all: &[Caller], all_round_trips: Duration) -> bool {
-        // A call pauses for at most half its remaining time, which can be too short for a far take.
+        // A call pauses for at most half its timeout, which can be too short for a far take.
         let has_short_pauses = all.iter().any(|it| it.rival.call_timeout < DEFAULT_TIMEOUT);
         if self.work == Work::Take && rival.delay >= millis(60) && has_short_pauses {
             return false;
         }
-        // The pauses within the default timeout serve 8 calls that are 150 ms away.
+        // The pauses within the default timeout serve this many calls that are 150 ms away.
+        let far_calls = if self.work == Work::Take { 8 } else { 16 };
         let races = !matches!(self.work, Work::Lock | Work::Semaphore);
-        if races && rival.delay >= millis(20) && all_round_trips > 8 * millis(150) {
+        if races && rival.delay >= millis(20) && all_round_trips > far_calls * millis(150) {
             return false;
         }
         let is_patient = rival.call_timeout == DEFAULT_TIMEOUT && !rival.cancels;
