@@ -122,8 +122,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     for call in ["take", "get", "put", "add"] {
         for fleet in equal.into_iter().chain(mixed) {
             for job in ["10", "500"] {
+                // Pauses repeat every 8 s, so the time is a multiple of that.
                 if !Command::new(env::current_exe()?)
-                    .args([call, fleet, job, "13"])
+                    .args([call, fleet, job, "16"])
                     .status()?
                     .success()
                 {
