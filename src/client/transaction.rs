@@ -152,6 +152,12 @@ impl<'a> Transaction<'a> {
         self.members.extend(other.members);
         self
     }
+
+    /// Whether the transaction changes no node.
+    pub(crate) fn has_only_checks(&self) -> bool {
+        use TransactionMember::{Check, CheckHold};
+        self.members.iter().all(|member| matches!(member, Check { .. } | CheckHold { .. }))
+    }
 }
 
 /// An operation for [`Transaction::op`], converted from a [`Create`], [`Delete`] or [`SetData`].

@@ -158,7 +158,11 @@ impl HoldAcquirer<'_> {
     ) -> Result<BatchEnd> {
         let mut nodes = batch.nodes.into_iter();
         loop {
-            let tried = if wanted == 1 {
+            let tried = if !batch.directory_check.has_only_checks() {
+                // Only one transaction can write the directory, and after a lost connection that
+                // need not be the first.
+                1
+            } else if wanted == 1 {
                 taker.reader.cache.contention.items_per_attempt()
             } else {
                 wanted

@@ -115,6 +115,25 @@ fn delayed_consumer_loses_no_item_with_the_last_number() {
 }
 
 #[test]
+fn lost_hold_keeps_the_order_beside_an_item_with_the_last_number() {
+    check(3, |sim| {
+        let zk = sim.ensemble(Ensemble::builder());
+        let producer = LockingQueue::new(&zk.client().unwrap(), "/queue").unwrap();
+        producer.put_many(["first", "second"]).unwrap();
+        zk.set_sequence("/queue/entries", i32::MAX).unwrap();
+        producer.put("last").unwrap();
+        // With one request in flight, the second hold would overtake the repetition of the first.
+        let proxy = zk.proxy().unwrap();
+        let client = Client::builder(&proxy.connect_string()).max_in_flight(1).connect().unwrap();
+        let first_hold = Trigger::new(Operation::Transaction, "/queue/taken/*");
+        let loss = proxy.once(first_hold, Fault::LoseRequest);
+        let held = LockingQueue::new(&client, "/queue").unwrap().get_many(3).unwrap();
+        assert!(loss.has_happened());
+        assert_eq!(held[0].data(), b"first");
+    });
+}
+
+#[test]
 fn removal_whose_reply_is_lost_leaves_the_next_item_of_the_same_name() {
     check(3, |sim| {
         let (zk, direct) = used_up(sim);
