@@ -21,8 +21,9 @@ pub(crate) struct LocalQueue {
     calls: Mutex<VecDeque<Arc<QueuedCall>>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct QueuedCall {
+    since: Instant,
     waiters: Waiters,
     /// When the user's code, which is running, counts as stalled.
     stalls_at: Mutex<Option<Instant>>,
@@ -47,10 +48,15 @@ impl LocalQueue {
         self.calls.lock().is_empty()
     }
 
-    pub(crate) fn join(&self) -> Ticket<'_> {
-        let ticket = Ticket { queue: self, own: Arc::default(), last_run_time: Duration::ZERO };
-        self.calls.lock().push_back(ticket.own.clone());
-        ticket
+    /// Adds a call that began at `since`, ahead of all newer calls. A newer call pauses longer for
+    /// starving calls, so it must not hold up the starving calls of its own client.
+    pub(crate) fn join(&self, since: Instant) -> Ticket<'_> {
+        let own = QueuedCall { since, waiters: Waiters::default(), stalls_at: Mutex::default() };
+        let own = Arc::new(own);
+        let mut calls = self.calls.lock();
+        let position = calls.partition_point(|other| other.since <= since);
+        calls.insert(position, own.clone());
+        Ticket { queue: self, own, last_run_time: Duration::ZERO }
     }
 }
 

@@ -164,6 +164,7 @@ impl ItemStore {
         // The node's version when the call last found the queue full.
         let mut version_when_full = None;
         let mut room_ticket = None;
+        let since = Instant::now();
         loop {
             let started = Instant::now();
             let (data, stat) = match competitor.take_read_ahead() {
@@ -186,7 +187,7 @@ impl ItemStore {
                 }
                 call.set_awaited(None);
                 if creates.len() == 1 && matches!(when_no_room, WhenNoRoom::WaitUntil(_)) {
-                    let ticket = room_ticket.get_or_insert_with(|| self.room_waiters.join());
+                    let ticket = room_ticket.get_or_insert_with(|| self.room_waiters.join(since));
                     if ticket.wait(call)? == Waited::Yes {
                         version_when_full = None;
                         continue;

@@ -171,6 +171,26 @@ fn far_producer_is_served_beside_many_threads_with_a_short_timeout() {
 }
 
 #[test]
+fn new_put_that_pauses_does_not_hold_up_the_older_puts_of_its_handle() {
+    check(2, |sim| {
+        let (zk, _) = server(sim);
+        Calls::start(zk, TAKE, 1, 0, 40);
+        let open = |time| Queue::new(&distant_client(zk, time), NODE).unwrap().max_items(100);
+        let near = open(2 * MS);
+        near.put_many(["job"; 100]).unwrap();
+        thread::spawn(move || while near.put("job").is_ok() {});
+        let queue = open(60 * MS);
+        let end = sim.now() + 60_000 * MS;
+        let put = || {
+            while sim.now() < end {
+                queue.put("job").unwrap();
+            }
+        };
+        thread::scope(|scope| (0..24).for_each(|_| _ = scope.spawn(put)));
+    });
+}
+
+#[test]
 fn threads_of_one_handle_put_without_racing_and_find_the_room() {
     check(2, |sim| {
         let client = distant_client(server(sim).0, 60 * MS);
