@@ -183,8 +183,16 @@ impl Competitor<'_> {
         self.call.check()
     }
 
+    /// Whether a consumer must skip this `backoff`, because it starves. A far consumer hardly ever
+    /// wins between two pauses, so it skips only a backoff in which it could miss a pause.
+    pub(crate) fn must_skip_backoff(&self, backoff: Duration, attempt_time: Duration) -> bool {
+        let can_wait = attempt_time >= MIN_SLOW_ATTEMPT
+            && self.race.signals.lock().is_between_pauses(backoff, Instant::now());
+        self.is_starving() && !can_wait
+    }
+
     /// Whether the call has lost for so long that it must not sleep through a pause of its rivals.
-    pub(crate) fn is_starving(&self) -> bool {
+    fn is_starving(&self) -> bool {
         self.since.elapsed() >= STARVING_TIME
     }
 
@@ -260,5 +268,5 @@ impl Competitor<'_> {
     }
 }
 
-/// A starving writer whose attempts take this long reads ahead, and needs no backoff.
+/// A call whose attempts take this long counts as far.
 const MIN_SLOW_ATTEMPT: Duration = Duration::from_millis(100);

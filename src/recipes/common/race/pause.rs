@@ -40,6 +40,11 @@ impl Signals {
             && self.last_signal.is_none_or(|at| now >= at + SIGNAL_INTERVAL)
     }
 
+    /// Whether the last pause is over, and the next cannot begin within `time`.
+    pub(super) fn is_between_pauses(&self, time: Duration, now: Instant) -> bool {
+        self.last_signal.is_some_and(|at| at + MAX_PAUSE < now && now + time < at + SIGNAL_INTERVAL)
+    }
+
     /// Whether no older call starves: it would have sent a signal after `since`.
     pub(super) fn is_first_to_starve(&self, since: Instant) -> bool {
         self.last_signal.is_none_or(|at| at < since)

@@ -100,7 +100,7 @@ impl<'a> Taker<'a> {
         let backoff = reader.cache.contention.note_conflict(attempt_time);
         self.competitor.note_conflict()?;
         let Some(backoff) = backoff else { return Ok(AfterConflict::TryNextItem) };
-        if self.competitor.is_starving() {
+        if self.competitor.must_skip_backoff(backoff, attempt_time) {
             return Ok(AfterConflict::ReadAgain);
         }
         // The backoff ends when the other consumers have probably taken the remaining items. The

@@ -125,6 +125,33 @@ fn caller_whose_attempt_takes_over_a_second_is_served() {
 }
 
 #[test]
+fn far_taker_that_starves_backs_off_between_two_pauses() {
+    check(1, |sim| {
+        let (zk, admin) = server(sim);
+        Queue::new(&admin, NODE).unwrap().put_many(["job"; 1_500]).unwrap();
+        // A new handle never pauses.
+        let never_pauses: Open = |client| {
+            let client = client.clone();
+            Box::new(move || Queue::new(&client, NODE).unwrap().take().is_ok())
+        };
+        Calls::start(zk, never_pauses, 1, 0, 20);
+        let client = distant_client(zk, 150 * MS);
+        let queue = Queue::new(&client, NODE).unwrap();
+        thread::spawn(move || queue.take());
+        let requests = || client.stats().operations["get_data"].ok;
+        let reads_per_second = |from: u32, to: u32| {
+            sleep((from * 1_000 * MS).saturating_sub(sim.now()));
+            let before = requests();
+            sleep((to - from) * 1_000 * MS);
+            (requests() - before) / u64::from(to - from)
+        };
+        let between_pauses = reads_per_second(8, 11);
+        let around_pause = reads_per_second(13, 15);
+        assert!(3 * between_pauses < 2 * around_pause, "{between_pauses}, {around_pause}");
+    });
+}
+
+#[test]
 fn far_callers_that_cannot_win_cost_no_more_than_that() {
     check(1, |sim| {
         let (zk, _) = server(sim);
