@@ -42,12 +42,22 @@ pub(crate) struct MissingNode {
     pub(crate) is_leaf: bool,
 }
 
+/// What a missing node is to the call that creates it. That decides the node's ACL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NodeRole {
+    /// The call names the node, and chooses its mode.
+    Named,
+    /// The node is an implicit parent inside the chroot.
+    Parent,
+    /// The node is the chroot or a node above it, and the call does not name it.
+    Chroot,
+}
+
 /// The next request of a [`ParentWalk`].
 #[derive(Debug)]
 pub(crate) enum ParentStep<'a> {
-    /// Create the node, and pass the reply to [`ParentWalk::after_create`]. An implicit parent
-    /// gets the handle's ACL for parents.
-    Create { node: &'a MissingNode, mode: CreateMode, is_implicit: bool },
+    /// Create the node, and pass the reply to [`ParentWalk::after_create`].
+    Create { node: &'a MissingNode, mode: CreateMode, role: NodeRole },
     /// Find out whether the node exists, and pass the result to [`ParentWalk::after_exists`].
     Exists(&'a MissingNode),
     /// The whole path exists.
@@ -78,7 +88,13 @@ impl ParentWalk {
         }
         let chosen_mode = self.chosen_mode(node);
         let mode = chosen_mode.unwrap_or(self.default_mode);
-        ParentStep::Create { node, mode, is_implicit: chosen_mode.is_none() }
+        let is_in_chroot = !node.is_absolute && node.path != "/";
+        let role = match chosen_mode {
+            Some(_) if is_in_chroot || node.is_leaf => NodeRole::Named,
+            None if is_in_chroot => NodeRole::Parent,
+            _ => NodeRole::Chroot,
+        };
+        ParentStep::Create { node, mode, role }
     }
 
     /// Handles the reply to a create. Fails if the path cannot be created.
@@ -96,7 +112,7 @@ impl ParentWalk {
             // The chroot's node is missing, so create it and its ancestors too.
             (Some(Code::NoNode), None) if !node.is_absolute && self.chroot != "/" => {
                 let path = self.chroot.clone();
-                self.missing_nodes.push(MissingNode { path, is_absolute: true, is_leaf: false });
+                self.missing_nodes.push(MissingNode { path, is_absolute: true, ..node });
             }
             (Some(Code::Unimplemented), _) if is_implicit_container => {
                 self.default_mode = CreateMode::Persistent;

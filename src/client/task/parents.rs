@@ -34,8 +34,8 @@ impl ParentCreation {
     pub(crate) fn run(&mut self, session: &Client, turn: &mut Turn<'_>) -> Polled<Result<()>> {
         loop {
             let result = match self.walk.next_step() {
-                ParentStep::Create { node, mode, .. } => {
-                    let acl = session.scope().acl_of_parent(node, &self.acl);
+                ParentStep::Create { node, mode, role } => {
+                    let acl = session.scope().acl_of_missing_node(role, &self.acl);
                     let create =
                         || op::Create::new(&*node.path).mode(mode).acl(acl.iter().cloned());
                     let reply = self.create.write(turn, &session.handle_for(node), create)?;

@@ -50,6 +50,7 @@ mod leases;
 mod limits;
 mod lock;
 mod membership;
+mod missing_chroots;
 mod old_data;
 mod outages;
 mod parent_acls;
