@@ -32,7 +32,7 @@ pub struct At {
     pub path: Box<str>,
     /// The server's error code, for the hint in `Debug`.
     code: Option<Code>,
-    /// The handle's chroot, for the hint in the message of `NoNode`.
+    /// The handle's chroot, for the hints in the message.
     chroot: Option<Box<str>>,
     /// The client's identities, for the message of `NoAuth`.
     identities: Option<Box<str>>,
@@ -84,6 +84,18 @@ impl At {
     /// Returns the hint that follows `code` in the message: the caller's identities, the missing
     /// parent or chroot, what makes an ACL invalid, or what the server lacks or requires.
     fn hint(&self, code: Code) -> String {
+        let hint = self.hint_for_code(code);
+        let is_root_refused = self.op == "create"
+            && &*self.path == "/"
+            && !matches!(code, Code::NoNode | Code::NodeExists);
+        match &self.chroot {
+            // The cause is outside the chroot, where only the server's path means anything.
+            Some(chroot) if is_root_refused => format!("{hint} (/ is {chroot} on the server)"),
+            _ => hint,
+        }
+    }
+
+    fn hint_for_code(&self, code: Code) -> String {
         let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
         let is_create = self.op == "create";
         match (&self.chroot, parent) {

@@ -112,3 +112,18 @@ fn handle_without_an_acl_protects_the_chroot_like_the_node() -> Result<()> {
     assert_ours(&env, &["/a", "/a/b", "/a/b/c"]);
     Ok(())
 }
+
+#[test]
+fn errors_name_the_chroot() -> Result<()> {
+    let env = TestEnv::new();
+    we(&env).with_default_acl([Acl::creator_all()]).ensure_path("/tenants")?;
+    let refusal = env.client().with_chroot("/tenants/bob")?.ensure_path("/a").expect_err("private");
+    assert!(refusal.to_string().contains("/tenants/bob on the server"), "{refusal}");
+
+    let mistyped = env.client().with_chroot("/mistyped")?;
+    let value = Modeled::<u32>::new(&mistyped, "/limit", Codec::text())?;
+    let missing = value.update(Some).expect_err("no node");
+    assert!(missing.to_string().contains("/mistyped"), "{missing}");
+    assert!(format!("{missing:?}").contains("/mistyped"), "{missing:?}");
+    Ok(())
+}
