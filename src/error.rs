@@ -312,7 +312,9 @@ pub enum Error {
     /// * creating or deleting a node `zookeeper_limits` that servers take for a quota without a
     ///   path;
     /// * a quota whose text ZooKeeper 3.8 and 3.9 cannot parse;
-    /// * a `reconfig` with a backslash or a line end in a server's address.
+    /// * a `reconfig` with a backslash or a line end in a server's address;
+    /// * a transaction whose `auth` entries make it [too long](crate::Transaction#limits) for the
+    ///   servers' log.
     #[error("{at}: {why}")]
     #[non_exhaustive]
     Invalid {

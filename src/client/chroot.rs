@@ -4,25 +4,34 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use crate::client::identities::Identities;
 use crate::client::system_nodes::{self, WriteKind};
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::acl::Acl;
 
 /// The settings of a handle that apply when a request is encoded: its path prefix, whether it may
-/// write, and its default ACL.
+/// write, its default ACL, and what limits its transactions.
 #[derive(Clone, Debug)]
 pub struct Chroot {
     prefix: Arc<str>,
     forbids_writes: bool,
     default_acl: Option<Arc<[Acl]>>,
+    pub(crate) identities: Identities,
+    /// The longest [record](super::log_record) that the servers read.
+    pub(crate) max_log_record: usize,
 }
 
 impl Chroot {
     /// `prefix` is empty for no chroot; otherwise it is a valid path other than "/".
     pub(crate) fn new(prefix: &str) -> Self {
-        let prefix = if prefix == "/" { "" } else { prefix }.into();
-        Self { prefix, forbids_writes: false, default_acl: None }
+        Self {
+            prefix: to_prefix(prefix),
+            forbids_writes: false,
+            default_acl: None,
+            identities: Identities::default(),
+            max_log_record: usize::MAX,
+        }
     }
 
     pub(crate) fn set_default_acl(&mut self, acl: Arc<[Acl]>) {
@@ -85,7 +94,7 @@ impl Chroot {
 
     /// Returns the chroot that results from appending `path` to this chroot.
     pub(crate) fn nested(&self, path: &str) -> Self {
-        Self { prefix: Self::new(&self.to_server_path(path)).prefix, ..self.clone() }
+        Self { prefix: to_prefix(&self.to_server_path(path)), ..self.clone() }
     }
 
     /// Converts a path to the server's path. Writes use
@@ -127,6 +136,10 @@ impl Chroot {
             _ => path,
         }
     }
+}
+
+fn to_prefix(path: &str) -> Arc<str> {
+    if path == "/" { "" } else { path }.into()
 }
 
 #[cfg(test)]

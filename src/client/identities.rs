@@ -1,21 +1,33 @@
-//! The identities that a client has logged in with. A `NoAuth` error names them.
+//! The identities that a client has logged in with. A `NoAuth` error names them, and they count in
+//! the [length of a transaction](super::log_record).
 
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::client::log_record;
 use crate::secret::Secret;
 
-/// The identities of a client, shared by all its handles. Contains no secrets.
+/// The identities of a client, shared by all its handles. Prints no secrets.
 #[derive(Clone, Default)]
-pub(crate) struct Identities(Arc<Mutex<Vec<String>>>);
+pub(crate) struct Identities(Arc<SharedIdentities>);
+
+#[derive(Default)]
+struct SharedIdentities {
+    names: Mutex<Vec<String>>,
+    /// A hash of each identity that `acl_len` counts. Two passwords of one user are two identities.
+    counted: Mutex<Vec<u64>>,
+    acl_len: AtomicUsize,
+}
 
 impl Identities {
-    pub(crate) fn add(&self, identity: String) {
-        let mut all = self.0.lock();
-        if !all.contains(&identity) {
-            all.push(identity);
+    pub(crate) fn add(&self, name: String) {
+        let mut names = self.0.names.lock();
+        if !names.contains(&name) {
+            names.push(name);
         }
     }
 
@@ -28,12 +40,36 @@ impl Identities {
             ("digest", Some(user)) => format!("digest:{}", String::from_utf8_lossy(user)),
             (other, _) => other.to_owned(),
         });
+        if scheme == "digest" {
+            self.count(scheme, credential, user.unwrap_or(credential).len() + DIGEST_SUFFIX_LEN);
+        }
+    }
+
+    /// Adds an entry with an id of at least `id_len` bytes to [`acl_len`](Self::acl_len), once for
+    /// each `credential`.
+    pub(crate) fn count(&self, scheme: &str, credential: &[u8], id_len: usize) {
+        let mut hasher = DefaultHasher::new();
+        (scheme, credential).hash(&mut hasher);
+        let hash = hasher.finish();
+        let mut counted = self.0.counted.lock();
+        if !counted.contains(&hash) {
+            counted.push(hash);
+            self.0.acl_len.fetch_add(log_record::entry_len(scheme, id_len), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the least length of the entries with which a server replaces an `auth` entry.
+    pub(crate) fn acl_len(&self) -> usize {
+        self.0.acl_len.load(Ordering::Relaxed)
     }
 }
 
+/// A colon, and a SHA-1 hash in base64.
+const DIGEST_SUFFIX_LEN: usize = 1 + 28;
+
 impl fmt::Display for Identities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let all = self.0.lock();
+        let all = self.0.names.lock();
         if all.is_empty() {
             return f.write_str(" without credentials");
         }
@@ -43,7 +79,7 @@ impl fmt::Display for Identities {
 
 impl fmt::Debug for Identities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.lock().fmt(f)
+        self.0.names.lock().fmt(f)
     }
 }
 

@@ -32,6 +32,7 @@ pub(crate) mod hold_report;
 pub(crate) mod identities;
 #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
 mod java_config;
+mod log_record;
 pub mod op;
 pub(crate) mod protected;
 pub(crate) mod retry;

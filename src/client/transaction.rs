@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::client::chroot::Chroot;
 use crate::client::deletion::DeletedFlag;
+use crate::client::log_record::{self, DELETE_GROWTH, OPERATION_GROWTH};
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{
     Create, Created, Data, Delete, Encoded, Operation, SetData, Version, server_path,
@@ -41,6 +42,25 @@ use crate::proto::stat::Stat;
 /// zk.transaction().create("/new", data).delete("/old", stat.version).commit()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
+///
+/// # Limits
+/// A transaction is one request, so it may have [`max_request`](crate::ClientBuilder::max_request)
+/// bytes, 1 MiB by default.
+///
+/// It is also one record of the servers' log, where each [`creator_all`](crate::Acl::creator_all)
+/// is replaced by all identities of the client. **A server cannot start again after a record that
+/// exceeds twice its `jute.maxbuffer`**, 2 MiB by default. So the client refuses such a transaction
+/// with [`Error::Invalid`]. With two logins, about 10,000 short creates fit.
+///
+/// The client counts its `digest` logins and its SASL user, and assumes that `jute.maxbuffer` is
+/// `max_request`, or the default if that is more. It cannot know:
+/// * the names that servers give to a certificate, to a Kerberos principal, or to the credentials of
+///   another scheme, and whether they use a longer hash than SHA-1 for `digest`;
+/// * whether the servers have a lower limit. ZooKeeper 3.4 and early releases of 3.5 read only
+///   `jute.maxbuffer` plus 1 KiB.
+///
+/// In those cases, create at most about 1,000 such nodes in one transaction. Or list the identities
+/// in the ACL, so that they count in the request.
 #[derive(Clone, Debug, Default)]
 #[must_use = "a transaction does nothing until it is committed"]
 #[doc(alias("multi", "zoo_multi", "TransactionRequest", "CuratorTransaction"))]
@@ -193,6 +213,11 @@ impl TransactionOp<'_> {
         self.0.path()
     }
 
+    /// Returns by how many bytes the operation grows in the [server's log](log_record).
+    pub(crate) fn growth_in_log(&self, chroot: &Chroot) -> isize {
+        self.0.growth_in_log(chroot)
+    }
+
     /// Whether the server appends a number to the path.
     pub(crate) fn is_sequential(&self) -> bool {
         matches!(&self.0, TransactionMember::Create(create) if create.is_sequential())
@@ -215,6 +240,16 @@ impl TransactionMember<'_> {
             Self::Create(op) => op.path_ref(),
             Self::Delete(op) => op.path(),
             Self::SetData(op) => op.path(),
+        }
+    }
+
+    fn growth_in_log(&self, chroot: &Chroot) -> isize {
+        match self {
+            // Without identities, no request grows to the limit. That saves reading the ACL.
+            _ if chroot.identities.acl_len() == 0 => 0,
+            Self::Create(op) => op.growth_in_log(chroot),
+            Self::Delete(_) => DELETE_GROWTH,
+            Self::Check { .. } | Self::CheckHold { .. } | Self::SetData(_) => OPERATION_GROWTH,
         }
     }
 
@@ -295,11 +330,18 @@ impl Encode for Transaction<'_> {
         header::append_request_header(out, 0, OpCode::Multi);
         let mut writer = MultiWriter::new(out);
         let mut decode_state = Vec::with_capacity(self.members.len());
+        let mut growth = 0_isize;
         for member in &self.members {
             decode_state.push(member.encode(chroot, &mut writer)?);
+            growth = growth.saturating_add(member.growth_in_log(chroot));
         }
         writer.finish();
         frame::end_frame(out, start);
+        let request_len = out.len() - start - 4;
+        // A request that is too long by itself gets the error that names `max_request`.
+        if request_len <= chroot.max_log_record / 2 {
+            log_record::check_len(log_record::len(request_len, growth), chroot.max_log_record)?;
+        }
         let mut encoded = Encoded::without_watch(OpCode::Multi);
         encoded.is_empty = self.members.is_empty();
         Ok((encoded, decode_state))
@@ -503,8 +545,8 @@ impl<'a> ClientTransaction<'a> {
     /// # Errors
     /// * [`Error::Transaction`] with the operation that was refused. Nothing was applied.
     /// * [`Error::ConnectionLoss`]: either all operations were applied or none.
-    /// * [`Error::Invalid`] if the transaction exceeds the size limit of the servers, 1 MiB by
-    ///   default. For many writes that need not be applied together, use [`Client::write_many`].
+    /// * [`Error::Invalid`] if the transaction exceeds a [size limit](Transaction#limits) of the
+    ///   servers. For many writes that need not be applied together, use [`Client::write_many`].
     pub fn commit(self) -> Result<Vec<OpResult>> {
         self.client.call(self.transaction)
     }

@@ -165,7 +165,9 @@ impl Acl {
     /// `CREATOR_ALL_ACL` in Java.
     ///
     /// The server replaces this entry with one for each of those identities. If the session has
-    /// none, the create fails with [`Code::InvalidAcl`](super::code::Code::InvalidAcl).
+    /// none, the create fails with [`Code::InvalidAcl`](super::code::Code::InvalidAcl). The
+    /// new entries are longer, which [limits a transaction](crate::Transaction#limits) to some
+    /// thousand creates.
     #[doc(alias("CREATOR_ALL_ACL", "ZOO_CREATOR_ALL_ACL"))]
     pub fn creator_all() -> Self {
         Self::new(Permissions::ALL, "auth", "")

@@ -79,6 +79,17 @@ impl Sasl {
         }
     }
 
+    /// Returns the least length of the user's name in an ACL. A server may leave out a host and a
+    /// realm, and its rules may replace the name of a Kerberos principal by any other name.
+    pub(crate) fn min_id_len(&self) -> usize {
+        match &self.0 {
+            #[cfg(feature = "sasl")]
+            SaslKind::Digest { user, .. } => user.find(['/', '@']).unwrap_or(user.len()),
+            #[cfg(feature = "gssapi")]
+            SaslKind::Kerberos(_) => 1,
+        }
+    }
+
     /// Checks the credentials for problems that can be found without a server.
     pub(crate) fn check(&self) -> Result<(), String> {
         match &self.0 {

@@ -20,6 +20,7 @@ impl ClientBuilder {
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
         if let Some(sasl) = &self.sasl {
             identities.add(format!("sasl:{}", sasl.user()));
+            identities.count("sasl", b"", sasl.min_id_len());
         }
         #[cfg(feature = "tls")]
         if self.tls.as_ref().is_some_and(Tls::has_identity) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
 use crate::client::chroot::Chroot;
+use crate::client::log_record::{self, EPHEMERAL_FLAG_LEN, OPERATION_GROWTH, SEQUENCE_NUMBER_LEN};
 use crate::client::system_nodes::WriteKind;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
@@ -176,6 +177,15 @@ impl<'a> Create<'a> {
 
     pub(crate) fn is_sequential(&self) -> bool {
         matches!(self.mode, CreateMode::PersistentSequential | CreateMode::EphemeralSequential)
+    }
+
+    /// Returns by how many bytes the operation grows in the [server's log](log_record).
+    pub(crate) fn growth_in_log(&self, chroot: &Chroot) -> isize {
+        let has_flag = self.ttl.is_none() && self.mode != CreateMode::Container;
+        let flag_len = if has_flag { EPHEMERAL_FLAG_LEN } else { 0 };
+        let number_len = if self.is_sequential() { SEQUENCE_NUMBER_LEN } else { 0 };
+        log_record::acl_growth(self.effective_acl(chroot), chroot.identities.acl_len())
+            .saturating_add(OPERATION_GROWTH + flag_len + number_len)
     }
 
     /// Writes the request's body. Must be called after [`check`](Self::check).

@@ -43,7 +43,6 @@ pub use crate::proto::watcher_type::WatcherType;
 pub use write::{Delete, SetAcl, SetData, Version};
 
 use crate::client::chroot::Chroot;
-use crate::client::identities::Identities;
 use crate::client::watch::Watcher;
 use crate::error::{At, Error, Result};
 use crate::io::command::Sink;
@@ -212,17 +211,17 @@ impl Answer<'_> {
 
 impl ReplyError {
     /// Converts this to an [`Error`] for the operation `at`. The message of a refusal may mention
-    /// the `chroot`, or the client's identities (`who`).
-    pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot, who: &Identities) -> Error {
+    /// the chroot, or the client's identities.
+    pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot) -> Error {
         match self {
             Self::Code(Code::SessionExpired) => Error::SessionExpired { sent: true, at },
             Self::Member { code: Code::SessionExpired, op, path, .. } => {
                 Error::SessionExpired { sent: true, at: At::new(op, path) }
             }
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
-            Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot, who) },
+            Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = with_context(At::new(op, path), code, chroot, who).with_hold_lost(is_lost);
+                let at = with_context(At::new(op, path), code, chroot).with_hold_lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -232,9 +231,9 @@ impl ReplyError {
 }
 
 /// Adds the code and the chroot to `at`. For `NoAuth`, also adds the client's identities.
-fn with_context(at: Box<At>, code: Code, chroot: &Chroot, who: &Identities) -> Box<At> {
+fn with_context(at: Box<At>, code: Code, chroot: &Chroot) -> Box<At> {
     let at = at.with_code(code).with_chroot(chroot.prefix());
-    if code == Code::NoAuth { at.with_identities(who.to_string()) } else { at }
+    if code == Code::NoAuth { at.with_identities(chroot.identities.to_string()) } else { at }
 }
 
 /// Validates `path` and converts it to the server's path.

@@ -3,7 +3,6 @@
 use super::BASE_ALLOCATION;
 use super::script::FuzzInput;
 use crate::client::chroot::Chroot;
-use crate::client::identities::Identities;
 use crate::client::op::sealed::Answer;
 use crate::client::op::{self, Operation};
 use crate::client::transaction::Transaction;
@@ -57,8 +56,7 @@ impl ServerMessage<'_> {
             chroot: &chroot,
         };
         if let Err(reply_error) = O::decode(answer, decode_state) {
-            let error =
-                reply_error.into_error(At::new(name, path), &chroot, &Identities::default());
+            let error = reply_error.into_error(At::new(name, path), &chroot);
             assert!(!error.to_string().is_empty());
         }
     }

@@ -138,8 +138,8 @@ impl Queue {
     /// of their nodes.
     ///
     /// # Errors
-    /// See [`put`](Self::put). Together, the items must not be larger than the servers accept, nor
-    /// more than a bounded queue holds.
+    /// See [`put`](Self::put). The items must fit into [one transaction](crate::Transaction#limits),
+    /// and must not be more than a bounded queue holds.
     pub fn put_many<I: Into<Item>>(
         &self,
         items: impl IntoIterator<Item = I>,

@@ -13,6 +13,7 @@ mod forks;
 mod four_letter_words;
 mod host_lists;
 mod limits;
+mod log_records;
 mod merging;
 #[cfg(feature = "metrics")]
 mod monitor_metrics;
