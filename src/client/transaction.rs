@@ -539,8 +539,9 @@ impl<'a> ClientTransaction<'a> {
         self
     }
 
-    /// Commits the transaction and waits for the reply. An empty transaction succeeds without a
-    /// request to the server.
+    /// Commits the transaction and waits for the reply. An empty transaction succeeds at once,
+    /// without a request to the server. Only in a [pipeline](Client::pipeline) does it wait for the
+    /// requests before it.
     ///
     /// # Errors
     /// * [`Error::Transaction`] with the operation that was refused. Nothing was applied.

@@ -13,6 +13,7 @@ use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::handoff::watch_events::WatchEventSender;
 use crate::io::pipeline::Pipeline;
 use crate::io::shared_watcher::SharedWatcher;
+use crate::proto::opcode::OpCode;
 use crate::proto::watcher_type::WatcherType;
 use crate::secret::Secret;
 use crate::security::Prepared;
@@ -116,10 +117,19 @@ impl Submit {
         Command::Submit(self)
     }
 
-    /// Breaks the request's pipeline, because the request will never be sent.
+    /// Whether this is a multi request without operations, which has no frame and needs no server.
+    #[inline]
+    pub(crate) fn is_empty_multi(&self) -> bool {
+        self.request.frame.is_empty()
+            && matches!(self.request.op, OpCode::Multi | OpCode::MultiRead)
+    }
+
+    /// Breaks the request's pipeline, because the request will never be sent. Nothing depends on an
+    /// empty request.
     pub(crate) fn break_pipeline(&self) {
-        if let Some(pipeline) = &self.pipeline {
-            pipeline.mark_broken();
+        match &self.pipeline {
+            Some(pipeline) if !self.is_empty_multi() => pipeline.mark_broken(),
+            _ => {}
         }
     }
 }

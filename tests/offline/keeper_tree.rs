@@ -91,3 +91,17 @@ fn deleting_the_whole_tree_skips_the_nodes_of_keeper() {
     assert!(!server.client().expect("serves").is_system_node("/keeper"));
     assert!(!zk.with_chroot("/app").expect("legal").is_system_node("/keeper"));
 }
+
+#[test]
+fn refusal_by_the_client_keeps_its_place_in_a_pipeline() {
+    let (_server, _keeper, zk) = start();
+    let pipeline = zk.pipeline();
+    let (sender, completions) = std::sync::mpsc::channel();
+    for round in 0..50 {
+        let (first, second) = (sender.clone(), sender.clone());
+        pipeline.submit_with(op::Sync::new("/"), move |_| _ = first.send(2 * round)).expect("room");
+        let refused = move |_| _ = second.send(2 * round + 1);
+        zk.pipeline().submit_with(op::WhoAmI::new(), refused).expect("room");
+    }
+    assert!(completions.iter().take(100).eq(0..100));
+}

@@ -3,7 +3,9 @@
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
-use zookeeper_blocking::{Applied, Client, Error, Version, WhenDisconnected, WhenFull, op as ops};
+use zookeeper_blocking::{
+    Applied, Client, Error, Transaction, Version, WhenDisconnected, WhenFull, op as ops,
+};
 
 use crate::fixtures::{hurried, serve_yes, yes};
 use crate::support::ports;
@@ -203,4 +205,57 @@ fn what_comes_before_something_that_was_never_sent_is_done() {
     }
     let done = server.received_of(op::SET_DATA);
     assert!(done.iter().all(|request| request.path() == "/before"), "{done:?}");
+}
+
+#[test]
+fn empty_requests_complete_in_their_turn_and_are_not_sent() {
+    let (submitted, is_submitted) = mpsc::channel::<()>();
+    let is_submitted = Mutex::new(is_submitted);
+    let server = Scripted::start(move |_, peer| {
+        peer.handshake();
+        let _ = is_submitted.lock().map(|is_submitted| is_submitted.recv());
+        peer.serve(yes);
+    });
+    let client = hurried(&server.connect_string()).connect().expect("connects");
+    let pipeline = client.pipeline();
+    let (sender, completions) = mpsc::channel();
+    fn submit<O: ops::Operation>(zk: &Client, op: O, name: u8, sender: &mpsc::Sender<(u8, bool)>) {
+        let sender = sender.clone();
+        zk.submit_with(op, move |result| _ = sender.send((name, result.is_ok()))).expect("queued");
+    }
+    submit(&pipeline, ops::SetData::new("/a", ""), 1, &sender);
+    submit(&pipeline, Transaction::new(), 2, &sender);
+    drop(pipeline.submit(Transaction::new()).expect("queued"));
+    submit(&pipeline, ops::SetData::new("/b", ""), 3, &sender);
+    submit(&pipeline, ops::MultiRead::new(), 4, &sender);
+    // Other handles promise no order, so they do not wait.
+    client.transaction().commit().expect("answered");
+    drop(submitted);
+    assert_eq!(Vec::from_iter(completions.iter().take(4)), [1, 2, 3, 4].map(|name| (name, true)));
+    assert!(pipeline.submit_all([Transaction::new()]).expect("queued").all(|it| it.is_ok()));
+    assert_eq!(server.received_of(op::MULTI).len(), 0);
+}
+
+#[test]
+fn empty_transaction_fails_after_something_was_lost() {
+    let server = Scripted::start(|number, peer| {
+        if number > 0 {
+            return serve_yes(peer);
+        }
+        peer.handshake();
+        peer.expect(op::SET_DATA);
+    });
+    let pipeline = hurried(&server.connect_string()).connect().expect("connects").pipeline();
+    let part = pipeline.submit(ops::SetData::new("/part", "new")).expect("queued");
+    let error = pipeline.transaction().commit().expect_err("behind what was lost");
+    assert!(matches!(error, Error::ConnectionLoss { sent: false, .. }), "{error:?}");
+    part.wait().expect_err("lost");
+}
+
+#[test]
+fn empty_transaction_at_the_start_of_a_pipeline_needs_no_server() {
+    let silent = ports::listen();
+    let address = silent.local_addr().expect("it listens").to_string();
+    let client = hurried(&address).start().expect("starts");
+    assert!(client.pipeline().transaction().commit().expect("answered").is_empty());
 }

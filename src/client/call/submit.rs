@@ -17,12 +17,10 @@ use crate::io::handoff::slot::{Slot, WaitPolicy};
 use crate::io::handoff::waiters::WaiterRegistration;
 use crate::io::monitor::dispatch::RequestReport;
 use crate::io::shared::IoThreadEnded;
-use crate::proto::body::Body;
 use crate::proto::buffer::Buffer;
-use crate::proto::multi;
 use crate::proto::opcode::OpCode;
 use crate::session::watches::WatchId;
-use crate::session::{Arming, Change, Outcome, Reply, Request};
+use crate::session::{Arming, Change, Outcome, Request};
 
 impl Client {
     /// Sends `op` and returns a [`Pending`] reply without waiting for it. This lets one thread send
@@ -112,6 +110,9 @@ impl Call<'_> {
         let scope = &*client.scope;
         let admit = || {
             if encoded.is_empty {
+                if scope.pipeline.is_some() {
+                    return self.admit(client, 1, 0, op, path);
+                }
                 let epoch = scope.check_session(op, path)?;
                 // No server is needed, so the request does not wait for its permit.
                 scope.shared.in_flight_limit.force_acquire(0);
@@ -234,7 +235,7 @@ impl Scope {
     #[inline]
     pub(in crate::client) fn queue(
         &self,
-        frame: Buffer,
+        mut frame: Buffer,
         count: u32,
         encoded: Encoded,
         mut token: Completion,
@@ -243,7 +244,11 @@ impl Scope {
     ) -> Result<WatchKey, IoThreadEnded> {
         let Encoded { op, mut change, callback, is_absolute, is_empty } = encoded;
         if is_empty {
-            return self.answer_empty_multi(op, token, admission).map(|()| None);
+            if self.pipeline.is_none() {
+                return self.answer_empty_multi(op, token, admission).map(|()| None);
+            }
+            // The IO thread answers it after the requests before it.
+            frame = Buffer::default();
         }
         let armed = match change.as_deref_mut() {
             Some(Change::Arm(arming)) => Some(self.register_watch(arming, callback, is_absolute)),
@@ -263,9 +268,7 @@ impl Scope {
         Ok(armed)
     }
 
-    /// Answers a multi request without operations, whose permit covers no bytes. Such a request is
-    /// never sent: ClickHouse Keeper before September 2026 logs it, stops when it applies it, and
-    /// stops again at each start.
+    /// Answers a multi request without operations at once. Its permit covers no bytes.
     #[cold]
     fn answer_empty_multi(
         &self,
@@ -278,9 +281,7 @@ impl Scope {
         }
         // Pass the reply through the IO thread, so that a callback is queued before the event
         // thread ends.
-        let body = Body::borrowed(multi::END_MARKER);
-        let outcome = Outcome::Reply(Reply { op, code: 0, zxid: 0, body });
-        self.shared.command(Command::Reply(token, outcome))
+        self.shared.command(Command::Reply(token, Outcome::of_empty_multi(op)))
     }
 
     /// Assigns an id to a watch and passes its callback to the event thread. This happens before

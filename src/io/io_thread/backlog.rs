@@ -1,5 +1,8 @@
 //! The requests that are not sent yet: they wait for a connection, for space in the outgoing
 //! buffer, for the replies to reads, or for the end of a backoff.
+//!
+//! The client answers some requests itself. In a pipeline and in the C library, such an answer must
+//! not overtake earlier replies, so the request stays first in the backlog until they have arrived.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -26,13 +29,19 @@ impl IoThread {
         }
         // The caller may have acquired a guard since the last turn.
         self.machine.is_holder = self.is_holder();
-        if self.can_send() && self.backlog.is_empty() {
-            self.send(submit, now);
+        if self.backlog.is_empty() && (self.can_send() || self.is_answerable_offline(&submit)) {
+            if let Some(waiting) = self.send(submit, now) {
+                self.backlog.push_back(waiting);
+            }
         } else if self.machine.is_serving() || self.waits_for_connection(&submit) {
             self.backlog.push_back(submit);
         } else {
             self.refuse(submit, Failure::ConnectionLoss { sent: false });
         }
+    }
+
+    fn is_answerable_offline(&self, submit: &Submit) -> bool {
+        submit.is_empty_multi() && !self.machine.is_serving()
     }
 
     /// Submits the postponed requests whose backoff has ended.
@@ -73,26 +82,34 @@ impl IoThread {
             let Some(submit) = self.backlog.pop_front() else {
                 break;
             };
-            self.send(submit, now);
+            if let Some(waiting) = self.send(submit, now) {
+                return self.backlog.push_front(waiting);
+            }
         }
     }
 
     /// Sends the backlog even if the outgoing buffer is full, because new credentials must not
     /// overtake earlier requests.
     pub(super) fn force_send_backlog(&mut self, now: Instant) {
-        while self.machine.is_serving() && !self.is_leaving() {
-            let Some(submit) = self.backlog.pop_front() else { break };
-            self.send(submit, now);
+        if self.machine.is_serving() && !self.is_leaving() {
+            let all = std::mem::take(&mut self.backlog).into_iter();
+            self.backlog = all.filter_map(|submit| self.send(submit, now)).collect();
         }
     }
 
-    /// Passes a request to the session, unless its caller has abandoned it.
-    fn send(&mut self, submit: Submit, now: Instant) {
-        if self.is_pipeline_broken(&submit) {
-            self.refuse(submit, Failure::ConnectionLoss { sent: false });
-        } else if let Some(failure) = self.machine.missing.refusal(&submit.request, now) {
-            self.refuse(submit, failure);
-        } else if submit.request.token.claim() {
+    /// Passes a request to the session, unless its caller has abandoned it or the client answers it
+    /// itself. Returns the request if that answer has to wait for earlier replies.
+    #[must_use]
+    fn send(&mut self, submit: Submit, now: Instant) -> Option<Submit> {
+        let refusal = if self.is_pipeline_broken(&submit) {
+            Some(Failure::ConnectionLoss { sent: false })
+        } else {
+            self.machine.missing.refusal(&submit.request, now)
+        };
+        if refusal.is_some() || submit.is_empty_multi() {
+            return self.answer_in_order(submit, refusal);
+        }
+        if submit.request.token.claim() {
             if let Some(pipeline) = &submit.pipeline {
                 pipeline.bind(self.connection_number);
             }
@@ -101,6 +118,24 @@ impl IoThread {
         } else {
             self.drop_abandoned(submit);
         }
+        None
+    }
+
+    /// Answers a refused or an empty request, or returns it if that would overtake earlier replies.
+    #[cold]
+    fn answer_in_order(&mut self, submit: Submit, refusal: Option<Failure>) -> Option<Submit> {
+        let keeps_order = submit.pipeline.is_some() || self.strict_order.is_some();
+        if keeps_order && self.machine.has_in_flight() && !submit.request.token.is_abandoned() {
+            return Some(submit);
+        }
+        if let Some(failure) = refusal {
+            self.refuse(submit, failure);
+        } else {
+            let Request { token, count, op, .. } = self.dequeue(submit);
+            let outcome = Outcome::of_empty_multi(op);
+            self.effects.push(Effect::Done { token, outcome, count, armed: None });
+        }
+        None
     }
 
     /// Takes back a request that was still unsent when the connection was lost.
