@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use zookeeper_blocking::op::Operation;
+use zookeeper_blocking::op::{self, Operation};
 use zookeeper_blocking::recipes::lock::LockGuard;
 use zookeeper_blocking::{Client, Error, SessionState};
 
@@ -179,8 +179,32 @@ impl Handle {
         op: O,
         done: impl FnOnce(zookeeper_blocking::Result<O::Reply>) + Send + 'static,
     ) -> Result {
+        let Ok(client) = self.usable_client() else {
+            return Err(self.error_code_after_session_end(op));
+        };
+        client
+            .submit_with(op, self.in_callback_order(done))
+            .map_err(|error| self.error_code(&error))
+    }
+
+    /// Runs the completion of a call that needs no server, after the completions of earlier calls.
+    pub(crate) fn complete_in_order(
+        self: &Arc<Self>,
+        done: impl FnOnce() + Send + 'static,
+    ) -> Result {
+        // An empty `MultiRead` sends nothing, and in a pipeline it waits for the earlier replies.
+        let pipeline = self.usable_client()?.pipeline();
+        let done = self.in_callback_order(move |_| done());
+        pipeline.submit_with(op::MultiRead::new(), done).map_err(|error| self.error_code(&error))
+    }
+
+    /// Wraps a completion so that it runs in the [order](order) of Apache's library.
+    fn in_callback_order<T: Send + 'static>(
+        self: &Arc<Self>,
+        done: impl FnOnce(zookeeper_blocking::Result<T>) + Send + 'static,
+    ) -> impl FnOnce(zookeeper_blocking::Result<T>) + Send + 'static {
         let handle = self.clone();
-        let finish = move |reply: zookeeper_blocking::Result<O::Reply>| {
+        move |reply| {
             handle.flush_batch();
             let is_lost = matches!(
                 reply,
@@ -193,11 +217,7 @@ impl Handle {
             } else {
                 done(reply);
             }
-        };
-        let Ok(client) = self.usable_client() else {
-            return Err(self.error_code_after_session_end(op));
-        };
-        client.submit_with(op, finish).map_err(|error| self.error_code(&error))
+        }
     }
 
     pub(crate) fn error_code(&self, error: &Error) -> c_int {
