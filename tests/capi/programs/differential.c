@@ -6,7 +6,8 @@
  * A seed is a session of some rounds. In a round the main thread makes calls, and then waits for
  * their callbacks. In most rounds a gate keeps the thread of callbacks waiting until then. The
  * callbacks of such a round make calls themselves, and one of them may close the handle. Other
- * rounds submit a long batch, which may lose its connection in the middle.
+ * rounds submit a long batch, which may lose its connection in the middle, or remove watchers while
+ * their node changes.
  */
 #include "case.h"
 
@@ -16,6 +17,7 @@
 #include "differential_proxy.h"
 
 #include "differential_batch.h"
+#include "differential_races.h"
 
 /* Callbacks. */
 
@@ -287,6 +289,7 @@ static void run_seed(unsigned long seed) {
         else if (left == 1 && one_in(5)) wrong_credentials_round();
         else if (one_in(8) && cuts++ < 2) cut_round(0);
         else if (one_in(10) && batch_count < 2) batch_round();
+        else if (one_in(10)) race_round();
         else plain_round();
     }
     if (!is_closed) {
@@ -301,7 +304,7 @@ static void run_seed(unsigned long seed) {
 static void seeds(void) {
     unsigned long seed, end;
     check(sscanf(argument, "%lu..%lu", &seed, &end) == 2, "no range of seeds: %s", argument);
-    sem_t *const all[] = {&last_is_lost, &auth_is_done, &gate_is_open, &round_is_over, &batch_is_cut, &call_is_complete};
+    sem_t *const all[] = {&last_is_lost, &auth_is_done, &gate_is_open, &round_is_over, &batch_is_cut, &call_is_complete, &race_call_is_complete};
     for (int i = 0; i < COUNT(all); i++) sem_init(all[i], 0, 0);
     main_thread = pthread_self();
     proxy_listen();

@@ -32,6 +32,12 @@ static void batch_read(int index, int may_watch) {
     else submitted(zoo_awget(zh, path.text, watch, context, data_done, call));
 }
 
+static void batch_empty_transaction(void) {
+    zoo_op_t no_ops[1];
+    struct call *call = new_call("empty multi");
+    submitted(zoo_amulti(zh, 0, no_ops, call->results, void_done, call));
+}
+
 static void batch_write(int index, int is_marked, int is_large) {
     enum { NEW_CHILD = 1, NEW_DATA = 2 };
     static char data[60000];
@@ -71,7 +77,8 @@ static int submit_batch(enum loss loss) {
     for (int i = 0; i < batch_len; i++) {
         trees[i + 1] = trees[i];
         /* If replies are lost, it is open which writes cause events. */
-        if (i != answered && roll(4) < reads_in_four) batch_read(i, loss != REPLIES);
+        if (i != answered && one_in(30)) batch_empty_transaction();
+        else if (i != answered && roll(4) < reads_in_four) batch_read(i, loss != REPLIES);
         else batch_write(i, i == answered, fills_socket && i > answered);
     }
     return answered;

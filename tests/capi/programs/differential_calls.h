@@ -267,7 +267,7 @@ static void transaction(void) {
     struct call *call = new_call("multi");
     struct path paths[3];
     zoo_op_t ops[3];
-    call->count = 1 + roll(3);
+    call->count = roll(4);
     for (int i = 0; i < call->count; i++) {
         int kind = roll(4), is_wanted = !one_in(4);
         put(" %s", names[kind]);

@@ -252,6 +252,86 @@ static void removed_watcher_is_not_told_of_an_event_that_was_due(void) {
     zookeeper_close(zh);
 }
 
+static void ignore_stat(int rc, const struct Stat *stat, const void *data) { (void)rc, (void)stat, (void)data; }
+static void note_code(int rc, const void *data) { *(volatile int *)data = rc; }
+
+/* The later read keeps a watch on the server. It is for another watcher, or for the same one. */
+static void removal_fails_if_the_watcher_has_fired_beside_other_reads(void) {
+    zhandle_t *zh = open_handle();
+    create(zh, "/fired", "");
+    for (int is_same = 0; is_same < 2; is_same++) {
+        struct heard heard = {0}, other = {0};
+        int rc = 12345;
+        may_go_on = 0;
+        check_rc(zoo_wexists(zh, "/fired", hear, &heard, NULL), ZOK, "wexists");
+        check_rc(zoo_aexists(zh, "/", 0, keep_waiting, NULL), ZOK, "aexists");
+        check_rc(zoo_set(zh, "/fired", "x", 1, -1), ZOK, "set");
+        check_rc(zoo_awexists(zh, "/fired", hear, is_same ? &heard : &other, ignore_stat, NULL), ZOK, "awexists");
+        check_rc(zoo_aremove_watches(zh, "/fired", ZWATCHTYPE_DATA, hear, &heard, 0, (void_completion_t *)note_code, &rc), ZOK, "aremove");
+        may_go_on = 1;
+        settle(zh);
+        check_rc(zoo_set(zh, "/fired", "x", 1, -1), ZOK, "set");
+        settle(zh);
+        check(rc == ZNOWATCHER && heard.events == 1, "same=%d: rc %d, %d events", is_same, rc, heard.events);
+    }
+    zookeeper_close(zh);
+}
+
+static void hear_slowly(zhandle_t *zh, int type, int now, const char *path, void *context) {
+    hear(zh, type, now, path, context);
+    check(reaches(&may_go_on, 2), "kept for ever");
+}
+
+static void removal_fails_while_the_watcher_runs_beside_other_reads(void) {
+    zhandle_t *zh = open_handle();
+    create(zh, "/running", "");
+    for (int local = 0; local < 2; local++) {
+        struct heard heard = {0};
+        may_go_on = 0;
+        check_rc(zoo_wexists(zh, "/running", hear_slowly, &heard, NULL), ZOK, "wexists");
+        check_rc(zoo_aexists(zh, "/", 0, keep_waiting, NULL), ZOK, "aexists");
+        check_rc(zoo_set(zh, "/running", "x", 1, -1), ZOK, "set");
+        check_rc(zoo_awexists(zh, "/running", hear_slowly, &heard, ignore_stat, NULL), ZOK, "awexists");
+        may_go_on = 1;
+        check(reaches(&heard.events, 1), "no event");
+        int rc = zoo_remove_watches(zh, "/running", ZWATCHTYPE_DATA, hear_slowly, &heard, local);
+        may_go_on = 2;
+        check_rc(zoo_set(zh, "/running", "x", 1, -1), ZOK, "set");
+        settle(zh);
+        check(rc == ZNOWATCHER && heard.events == 1, "local=%d: rc %d, %d events", local, rc, heard.events);
+    }
+    zookeeper_close(zh);
+}
+
+static volatile int in_order, out_of_order;
+static void count_turn(int rc, const void *turn) {
+    if (rc == ZOK && (long)turn == in_order + out_of_order) in_order++;
+    else out_of_order++;
+}
+static void count_turn_of_set(int rc, const struct Stat *stat, const void *turn) { (void)stat, count_turn(rc, turn); }
+
+static void completions_without_a_request_keep_their_place(void) {
+    zhandle_t *zh = open_handle();
+    struct Stat stat;
+    zoo_op_t no_ops[1];
+    zoo_op_result_t no_results[1];
+    long turn = 0;
+    create(zh, "/turns", "");
+    for (int round = 0; round < 50; round++) {
+        check_rc(zoo_aset(zh, "/turns", "x", 1, -1, count_turn_of_set, (void *)turn++), ZOK, "aset");
+        check_rc(zoo_amulti(zh, 0, no_ops, no_results, count_turn, (void *)turn++), ZOK, "amulti");
+        check_rc(zoo_aset(zh, "/turns", "x", 1, -1, count_turn_of_set, (void *)turn++), ZOK, "aset");
+        check_rc(zoo_aremove_all_watches(zh, "/turns", ZWATCHTYPE_DATA, 1, (void_completion_t *)count_turn, (void *)turn++), ZOK, "aremove");
+    }
+    check_rc(zoo_multi(zh, 0, no_ops, no_results), ZOK, "multi");
+    zhandle_t *reader = open_handle();
+    check_rc(zoo_exists(reader, "/turns", 0, &stat), ZOK, "exists");
+    settle(zh);
+    check(stat.version == 100 && in_order == turn, "version %d, %d out of order", stat.version, out_of_order);
+    zookeeper_close(reader);
+    zookeeper_close(zh);
+}
+
 static void close_does_not_report_the_deletion_of_its_nodes(void) {
     zhandle_t *zh = open_handle();
     struct heard heard = {0};
@@ -290,6 +370,9 @@ static const struct named cases[] = {
     CASE(watcher_is_taken_back_locally_with_a_completion),
     CASE(removal_spares_the_watcher_of_a_later_call),
     CASE(removed_watcher_is_not_told_of_an_event_that_was_due),
+    CASE(removal_fails_if_the_watcher_has_fired_beside_other_reads),
+    CASE(removal_fails_while_the_watcher_runs_beside_other_reads),
+    CASE(completions_without_a_request_keep_their_place),
     CASE(close_does_not_report_the_deletion_of_its_nodes),
     CASE(session_watcher_is_told_last),
     {0},

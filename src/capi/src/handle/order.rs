@@ -21,7 +21,7 @@ use zookeeper_blocking::{EventKind, SessionState, WatchedEvent, op};
 
 use super::Handle;
 use crate::codes::{self, CONNECTED, DELETED_EVENT, SESSION_EVENT};
-use crate::watcher_table::WatchGuard;
+use crate::watcher_table::{FiringWatcher, WatchGuard};
 use crate::watchers::{CHILDREN, DATA, Watcher, WatcherIdentity};
 
 /// The callbacks that are held back so that they run in the same order as in Apache's library.
@@ -58,7 +58,7 @@ impl Handle {
     }
 
     /// Handles an event that the client delivers to one watch.
-    pub(crate) fn on_event(self: &Arc<Self>, mut watch: WatchGuard, event: &WatchedEvent) {
+    pub(crate) fn on_event(self: &Arc<Self>, watch: WatchGuard, event: &WatchedEvent) {
         let has_session_ended =
             matches!(event.state, SessionState::Expired | SessionState::AuthFailed);
         if has_session_ended && event.kind == EventKind::Ended {
@@ -73,7 +73,9 @@ impl Handle {
         if kind == DELETED_EVENT && self.watchers.has_watcher(watch.path(), other_kind) {
             let deletion = BatchedEvent::Deletion { id: event.id, path: watch.path().clone() };
             self.start_batch(deletion, vec![watch]);
-        } else if watch.release() && self.callback_order.mark_notified(event.id, watch.watcher) {
+        } else if let Some(firing) = self.callback_order.fire(event.id, watch) {
+            let watch = &firing.watch;
+            self.callback_order.mark_notified(event.id, watch.watcher);
             // In a node event, the servers always send the state `CONNECTED`.
             self.notify(watch.watcher, kind, CONNECTED, watch.path());
         }
@@ -134,10 +136,12 @@ impl Handle {
         self.run_deferred_completions();
     }
 
-    fn notify_of_deletion(&self, id: u64, path: &str, mut watches: Vec<WatchGuard>) {
-        watches.retain_mut(WatchGuard::release);
+    fn notify_of_deletion(&self, id: u64, path: &str, watches: Vec<WatchGuard>) {
+        let fire = |watch| self.callback_order.fire(id, watch);
+        let firing: Vec<_> = watches.into_iter().filter_map(fire).collect();
         let receivers = |kind| -> Vec<Watcher> {
-            let set = watches.iter().filter(|watch| watch.kind() == kind);
+            let set =
+                firing.iter().map(|firing| &firing.watch).filter(|watch| watch.kind() == kind);
             set.map(|watch| watch.watcher)
                 .filter(|watcher| self.callback_order.mark_notified(id, *watcher))
                 .collect()
@@ -174,6 +178,15 @@ impl CallbackOrder {
             watches.push(watch.clone());
         }
         is_same
+    }
+
+    /// Claims a watcher for an event, unless it was removed, or was called for that event already.
+    fn fire(&self, event: u64, watch: WatchGuard) -> Option<FiringWatcher> {
+        let was_notified = {
+            let (last, notified) = &*self.notified_watchers.lock();
+            *last == event && notified.contains(&watch.watcher.identity())
+        };
+        if was_notified { None } else { watch.fire() }
     }
 
     /// Records that a watcher is called for an event. Returns false if it was called before.
