@@ -1,7 +1,11 @@
 //! `acl`, `quota`, and logins.
 
+use zookeeper_blocking::Client;
+
 use crate::support::certificates::certificates;
-use crate::support::server::{Options, Server};
+use crate::support::proxy::{Pick, Proxy, Way};
+use crate::support::server::{Options, Server, fresh_chroot};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 #[test]
@@ -108,6 +112,54 @@ fn whole_subtree_is_handed_to_another_user() {
         $ for node in /a /a/b /a/b/c /a/d; do zkctl acl get $node; done | uniq
         world:anyone:a
         "#,
+    );
+}
+
+/// Shows `expected`, while another client creates `late` just before the first change of an ACL.
+fn shows_with_late_nodes(late: &'static [&str], expected: &str) {
+    let chroot = fresh_chroot();
+    let other = Client::connect(&chroot.connect_string()).expect("serves");
+    other.ensure_path("/a/jobs/1").expect("created");
+    other.ensure_path("/a/waiting").expect("created");
+    let proxy = Proxy::start(chroot.server().address());
+    proxy.before(Way::ToServer, Pick::Op(op::SET_ACL), 1, move || {
+        late.iter().for_each(|path| other.ensure_path(path).expect("still open"));
+    });
+    Terminal::on(format!("{}{}", proxy.connect_string(), chroot.path())).shows(expected);
+}
+
+#[test]
+fn nodes_that_are_created_during_a_recursive_change_get_the_new_acl() {
+    const LATE: [&str; 3] = ["/a/late/child", "/a/jobs/late", "/a/waiting/late"];
+    shows_with_late_nodes(
+        &LATE,
+        "
+        $ zkctl acl set -R /a world:anyone:ra
+        $ for node in $(zkctl find /a); do zkctl acl get $node; done | uniq -c | tr -d ' '
+        8world:anyone:ra
+        ",
+    );
+    shows_with_late_nodes(
+        &LATE,
+        "
+        $ zkctl acl add -R /a ip:127.0.0.1:r
+        $ for node in $(zkctl find /a); do zkctl acl get $node; done | grep -c ip:
+        8
+        ",
+    );
+}
+
+#[test]
+fn recursive_change_names_a_parent_whose_new_children_it_may_not_list() {
+    shows_with_late_nodes(
+        &["/a/late", "/a/jobs/late"],
+        "
+        $ zkctl acl set -R /a world:anyone:a
+        zkctl: /a: children were created during the change, and keep their ACLs[..]
+        [7]
+        $ for node in /a /a/jobs /a/jobs/1 /a/jobs/late /a/waiting; do zkctl acl get $node; done | uniq
+        world:anyone:a
+        ",
     );
 }
 
