@@ -164,6 +164,22 @@ fn recursive_change_names_a_parent_whose_new_children_it_may_not_list() {
 }
 
 #[test]
+fn entry_with_an_empty_name_is_refused_except_in_files() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl acl set / sasl::cdrwa,ip:127.0.0.1:cdrwa
+        zkctl: the sasl entry has an empty name[..]
+        [2]
+        $ (zkctl acl add / x509::r; zkctl create /a '' sasl::r; zkctl setAcl / ip::r) 2>&1 | grep -c 'empty name'
+        3
+        $ echo '{"path":"/b","acl":"sasl::r"}' | zkctl import -n - 2>&1 | grep -c 'empty name'
+        0
+        [1]
+        "#,
+    );
+}
+
+#[test]
 fn space_may_follow_the_comma_of_an_acl() {
     Terminal::new().shows(
         r#"
