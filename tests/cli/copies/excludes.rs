@@ -151,3 +151,16 @@ fn excluded_subtree_is_not_read_whole() {
         assert!((3..=max_reads).contains(&reads), "{options}: {reads}");
     }
 }
+
+#[test]
+fn quiet_copy_prints_nothing_about_expected_exclusions() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /app/a 1; zkctl set -c /app/locks 2; zkctl mirror -q --exclude locks /app @backup/
+        $ cd $TMP; zkctl mirror -qy /app @backup/
+        $ cd $TMP; mkdir -p config/..2026; ln -s ..2026 config/..data; echo 1 >config/..data/a; echo '.*' >config/..data/zknode.exclude
+        $ cd $TMP; ln -s ..data/a ..data/zknode.exclude config; zkctl mirror -qy @config/..data /config; zkctl ls /config
+        a
+        "#,
+    );
+}

@@ -32,7 +32,8 @@ pub(crate) struct CopyArgs {
     #[arg(short = 'n', long)]
     pub(super) dry_run: bool,
 
-    /// Print no summary, and no count of ephemeral nodes. Warnings and errors are still printed
+    /// Print no summary, and nothing about ephemeral or excluded nodes that are left out as
+    /// expected. Warnings and errors are still printed
     #[arg(short, long)]
     pub(super) quiet: bool,
 
@@ -86,7 +87,10 @@ fn copy_once(
     if !rules.args.dry_run {
         target.lock()?;
     }
-    let selection = Selection::new(context, selection, rules.recursive, source, target.side())?;
+    let selection = Selection::new(selection, rules.recursive, source, target.side())?;
+    if !rules.args.quiet {
+        selection.note_excluded_roots(context)?;
+    }
     if source.has_invalid_acl() {
         // Fail before the first write, unless that node is left out.
         for step in Plan::new(context, source, &EmptySide, &selection, Goal::Merge)? {
@@ -400,7 +404,7 @@ impl<'a> CopyReport<'a> {
                 "{root}: data or an ACL that the source does not give is left as it is, in {nodes}; --exact erases such data, and opens such an ACL"
             ))?;
         }
-        if self.excluded_by_target > 0 {
+        if self.excluded_by_target > 0 && !self.job.rules.args.quiet {
             let nodes = counted(self.excluded_by_target, "node");
             context.note(format_args!("{root}: {nodes} left out by zknode.exclude"))?;
         }

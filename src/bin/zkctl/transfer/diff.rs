@@ -21,7 +21,8 @@ pub(crate) fn diff(
     selection: SelectionArgs,
     values: bool,
 ) -> Result<(), Failure> {
-    let selection = Selection::new(context, selection, true, first, second)?;
+    let selection = Selection::new(selection, true, first, second)?;
+    selection.note_excluded_roots(context)?;
     first.completeness().note_mark(context)?;
     second.completeness().note_mark(context)?;
     let mut listing = Listing::new(context, first.root(), ListingStyle::Diff { values });

@@ -21,7 +21,7 @@ pub(crate) fn export(
 ) -> Result<(), Failure> {
     let root = source.root();
     let target = NewExport { root };
-    let selection = Selection::new(context, selection, true, source, &target)?;
+    let selection = Selection::new(selection, true, source, &target)?;
     let progress = Progress::beside_records(context, format!("exporting {root}"));
     let print = |record: &Record, count: Option<u64>| {
         let mut line = Line::new(root, record);

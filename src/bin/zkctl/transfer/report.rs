@@ -30,7 +30,7 @@ impl<'a> SkipReport<'a> {
         let Step::Skip { reason, is_in_source, .. } = step else { return Ok(()) };
         match reason {
             SkipReason::Failed(failure) => self.context.report(failure)?,
-            SkipReason::Ephemeral(_) if self.is_quiet => {}
+            SkipReason::Ephemeral(_) | SkipReason::ExcludedBy(_) if self.is_quiet => {}
             SkipReason::Ephemeral(Role::Source) => self.ephemeral_in_source += 1,
             SkipReason::Ephemeral(Role::Target) | SkipReason::Occupied => {
                 self.ephemeral_in_target += 1;

@@ -40,6 +40,8 @@ pub(super) struct Selection {
     /// The root of the source, and the root of the target.
     roots: [String; 2],
     outer_rules: Vec<Rule>,
+    /// A note for each root that a stored pattern would leave out if the user had not named it.
+    excluded_roots: Vec<String>,
 }
 
 /// A stored pattern that is in force below a node.
@@ -59,7 +61,6 @@ pub(super) struct Presence {
 
 impl Selection {
     pub(super) fn new(
-        context: &Context,
         args: SelectionArgs,
         recursive: bool,
         source: &dyn Side,
@@ -67,11 +68,12 @@ impl Selection {
     ) -> Result<Self, Failure> {
         let roots = [source.root(), target.root()];
         let mut outer_rules = Vec::new();
+        let mut excluded_roots = Vec::new();
         for (stored_by, side) in [(Role::Source, source), (Role::Target, target)] {
             for OuterExcludes { file, path_to_root, excludes } in side.outer_excludes()? {
                 if excludes.iter().any(|exclude| exclude.pattern.matches(&path_to_root)) {
                     let root = side.root();
-                    context.note(format_args!("{root}: used as named, though {file} has it"))?;
+                    excluded_roots.push(format!("{root}: used as named, though {file} has it"));
                 }
                 let excludes = excludes.iter().flat_map(|it| it.for_subtree(&path_to_root, &roots));
                 let rule = |exclude| Rule { node: String::new(), stored_by, exclude };
@@ -83,7 +85,12 @@ impl Selection {
             arguments: Patterns::new(args.exclude, &roots),
             roots: roots.map(str::to_owned),
             outer_rules,
+            excluded_roots,
         })
+    }
+
+    pub(super) fn note_excluded_roots(&self, context: &Context) -> Result<(), Failure> {
+        self.excluded_roots.iter().try_for_each(|note| context.note(note))
     }
 
     /// Returns the patterns of the command line.
