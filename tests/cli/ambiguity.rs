@@ -91,3 +91,14 @@ fn node_named_like_a_top_level_directory_gets_no_note() {
         "#,
     );
 }
+
+#[test]
+fn target_with_a_prefix_gets_no_note() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a 1; zkctl mirror -q /a zk:/usr/lib/app; zkctl cp -q /a zk:$TMP/
+        $ zkctl mv -q zk:/usr/lib/app zk:/usr/lib/other; zkctl ls /usr/lib
+        other
+        "#,
+    );
+}

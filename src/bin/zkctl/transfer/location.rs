@@ -16,6 +16,8 @@ use crate::text_file;
 #[derive(Clone, Debug)]
 pub(crate) enum Location {
     Here(String),
+    /// A path on the current servers after `zk:`, which cannot mean a local directory.
+    Prefixed(String),
     Servers(String),
     Profile {
         name: String,
@@ -50,7 +52,7 @@ impl FromStr for Location {
                 Self::Servers(text.to_owned())
             }
             // As Solr's tools write it.
-            (None, Some(("zk", path))) => Self::Here(format!("/{path}")),
+            (None, Some(("zk", path))) => Self::Prefixed(format!("/{path}")),
             (None, Some(("zks", _))) => return Err("write zks://SERVERS/PATH".into()),
             (None, Some(("file", path))) if path.starts_with("//") => {
                 return Err(format!("write @/{} for a local path", path.trim_start_matches('/')));
@@ -118,7 +120,7 @@ impl Location {
                 let (servers, path) = split_servers(text);
                 format!("-z {servers} {} for these servers", absolute_path("", path))
             }
-            Ok(Self::Here(path)) if path != text => format!("{path} for the current servers"),
+            Ok(Self::Prefixed(path)) => format!("{path} for the current servers"),
             _ => return Ok(()),
         };
         Err(format!("write {other}, or ./{text} for a node with this name"))
@@ -235,7 +237,7 @@ impl Location {
                     "{text}: write {other}, or {node} for the node"
                 )));
             }
-            Self::Here(path) | Self::Unclear(path) => {
+            Self::Here(path) | Self::Prefixed(path) | Self::Unclear(path) => {
                 let client = context.client()?.clone();
                 let ensemble = Ensemble { client, connection: context.connection.clone() };
                 return Ok(Subtree::new(ensemble, context.path(path), purpose));
@@ -285,7 +287,7 @@ mod tests {
             ("@new/", r#"Directory("new/")"#),
             ("@.", r#"Directory(".")"#),
             (".", r#"Here(".")"#),
-            ("zk:/configs/a", r#"Here("/configs/a")"#),
+            ("zk:/configs/a", r#"Prefixed("/configs/a")"#),
             ("./a", r#"Unclear("./a")"#),
             ("staging:a/b", r#"Unclear("staging:a/b")"#),
             ("a/b:c", r#"Here("a/b:c")"#),
