@@ -139,7 +139,7 @@ fn defaults_for_lack_of_a_server_are_logged_up_to_a_limit() {
         let warnings = lines();
         assert_eq!(warnings.len(), 20);
         assert!(warnings[0].1.contains("/0: the default is used for lack of a server"));
-        assert!(warnings[19].1.contains("not logged"), "{warnings:?}");
+        assert!(warnings[19].1.contains("not logged, not even later"), "{warnings:?}");
         proxy.accept();
         assert_eq!(lines().iter().filter(|line| line.1.contains("resolved")).count(), 20);
     });
