@@ -38,6 +38,9 @@
 //! # What it does not promise
 //! * That a listed instance is running. A process that has died is listed until its session
 //!   expires. A process that is disconnected may be listed or not, and cannot know which.
+//! * That a listed instance has an address. Records of other frameworks, such as Kratos, may have
+//!   none, so choose with [`pick_where(|it| !it.address.is_empty())`](Picker::pick_where) if they
+//!   share the path.
 //! * That two processes with the same id keep their records apart if an operator deletes the node
 //!   during an update: see
 //!   [`PersistentNode`](crate::recipes::PersistentNode#what-it-does-not-promise).

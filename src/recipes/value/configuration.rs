@@ -158,7 +158,7 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     ///
     /// Then it waits for the first read while the client is connected. If the network has just
     /// fallen silent, that lasts until the client gives up the connection, at most for the call
-    /// timeout.
+    /// timeout. While the client reconnects, even briefly, this returns the default at once.
     ///
     /// # Errors
     /// * [`Error::Closed`], [`Error::AuthFailed`].

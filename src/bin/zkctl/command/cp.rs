@@ -14,6 +14,10 @@ use crate::transfer::{
 /// parents are created. Equal nodes are passed over. Ephemeral nodes are not copied. A node that TO
 /// cannot hold is reported, and the rest is copied; --dry-run cannot know what servers will refuse.
 ///
+/// A target node that looks like a local directory gets a note about a forgotten @, unless it is
+/// written with zk: or only its first name, such as /tmp, exists locally. NAME:PORT names a server
+/// here, so write ./NAME:PORT for a node with such a name.
+///
 /// Sequential nodes go on in the copy with the same numbers as in the original. Quotas, versions
 /// and times are not copied, and containers and nodes with a TTL become ordinary nodes.
 ///
@@ -33,8 +37,9 @@ use crate::transfer::{
 /// file system has flock. It locks only zknode.tmp, which is in the directory while it runs, or
 /// after an interruption until the next copy. If that copy may not remove it, it fails; remove it as
 /// the user who was interrupted. Because of the lock, the directory gets a new modification time
-/// even if no file changes. Readers take no lock. An updated file keeps its mode, and its owner and
-/// group as far as you may set them.
+/// even if no file changes. Readers take no lock. To find other locks, a copy opens each directory
+/// below its target, also excluded ones and also without -r. An updated file keeps its mode, and its
+/// owner and group as far as you may set them.
 ///
 /// Files named zknode.* describe the node of their directory. A node with such a name, or .git, is
 /// stored as %NAME. zknode.data has the data, as with Solr; without that file, cp leaves the data

@@ -10,6 +10,9 @@ use crate::{script, zkcli};
 /// Ctrl-C ends a command that runs. The session outlasts `watch`. Ctrl-C on `wait` ends the
 /// session, which deletes its ephemeral nodes, and so may Ctrl-C on other commands.
 ///
+/// This is not a Unix shell: `ls -l` and `cd -` fail, and `set PATH <FILE` stores the text <FILE.
+/// Write @FILE for the content of a file.
+///
 /// Ctrl-D ends the shell. If stdin is not a terminal, it contains the commands. They run as in
 /// `zkctl batch -k`, and the data of `get` ends with a newline.
 #[derive(Args, Debug)]
