@@ -110,7 +110,7 @@ impl Client {
             call.admit(self, 1, 0, ADD_AUTH, "")?;
             Ok(call.deadline().0)
         })?;
-        self.scope.chroot.identities.add_auth(&scheme, &credential);
+        self.scope.options.identities.add_auth(&scheme, &credential);
         let command = Command::AddAuth { scheme, credential, is_kept, token: completion(deadline) };
         self.shared().command(command).map_err(|_| self.ended_error(ADD_AUTH, ""))?;
         Ok(deadline)

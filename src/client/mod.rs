@@ -9,7 +9,7 @@
 //! | what if the reply to a create or delete is lost? | [`protected`] |
 //! | how are many nodes read or written? | [`bulk`] |
 //! | how do events reach the caller? | [`watch`] |
-//! | what do the handles of a client share, and what ends it? | [`handle`]; what may differ: [`scope`], [`chroot`] |
+//! | what do the handles of a client share, and what ends it? | [`handle`]; what may differ: [`scope`], [`request_options`], [`chroot`] |
 //! | how does a client log in, and which handle serves one session only? | [`auth`], [`identities`]; [`session`] |
 //! | which options are there? | [`builder`], [`java_config`] |
 //! | what can an operator see? | [`stats`], [`health`]; of locks: [`hold_report`] |
@@ -35,6 +35,7 @@ mod java_config;
 mod log_record;
 pub mod op;
 pub(crate) mod protected;
+pub(crate) mod request_options;
 pub(crate) mod retry;
 pub(crate) mod rules;
 pub(crate) mod scope;

@@ -298,7 +298,7 @@ impl Client {
         crate::path::validate(path)
             .map_err(|why| Error::invalid("remove_watches_local", path, why))?;
         let deadline = self.call_deadline();
-        let server_path = self.scope().chroot.to_server_path(path).into_owned();
+        let server_path = self.scope().options.chroot.to_server_path(path).into_owned();
         self.query_io_thread("remove_watches_local", path, deadline, |pin, ended| {
             Command::EndWatches { path: server_path, watcher_type: kind, pin, ended }
         })
@@ -314,7 +314,7 @@ impl Client {
         let Some((server_path, id)) = armed else {
             return Err(Error::invalid(op, path, "no watch was set"));
         };
-        let chroot = self.scope().chroot.clone();
+        let chroot = self.scope().options.chroot.clone();
         Ok(Watch::new(events, server_path, id, self.shared().clone(), chroot))
     }
 }

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::client::chroot::Chroot;
 use crate::client::deletion::DeletedFlag;
 use crate::client::log_record::{self, DELETE_GROWTH, OPERATION_GROWTH};
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{
     Create, Created, Data, Delete, Encoded, Operation, SetData, Version, server_path,
 };
+use crate::client::request_options::RequestOptions;
 use crate::client::{Client, Pending};
 #[cfg(doc)]
 use crate::error::Error;
@@ -214,8 +214,8 @@ impl TransactionOp<'_> {
     }
 
     /// Returns by how many bytes the operation grows in the [server's log](log_record).
-    pub(crate) fn growth_in_log(&self, chroot: &Chroot) -> isize {
-        self.0.growth_in_log(chroot)
+    pub(crate) fn growth_in_log(&self, options: &RequestOptions) -> isize {
+        self.0.growth_in_log(options)
     }
 
     /// Whether the server appends a number to the path.
@@ -243,19 +243,23 @@ impl TransactionMember<'_> {
         }
     }
 
-    fn growth_in_log(&self, chroot: &Chroot) -> isize {
+    fn growth_in_log(&self, options: &RequestOptions) -> isize {
         match self {
             // Without identities, no request grows to the limit. That saves reading the ACL.
-            _ if chroot.identities.acl_len() == 0 => 0,
-            Self::Create(op) => op.growth_in_log(chroot),
+            _ if options.identities.acl_len() == 0 => 0,
+            Self::Create(op) => op.growth_in_log(options),
             Self::Delete(_) => DELETE_GROWTH,
             Self::Check { .. } | Self::CheckHold { .. } | Self::SetData(_) => OPERATION_GROWTH,
         }
     }
 
     /// Appends the operation to a request.
-    fn encode(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<MemberState> {
-        let result_kind = self.write(chroot, writer)?;
+    fn encode(
+        &self,
+        options: &RequestOptions,
+        writer: &mut MultiWriter<'_>,
+    ) -> Result<MemberState> {
+        let result_kind = self.write(options, writer)?;
         let deleted_flag = match self {
             Self::CheckHold { deletion, .. } => Some(deletion.clone()),
             _ => None,
@@ -263,26 +267,26 @@ impl TransactionMember<'_> {
         Ok(MemberState { result_kind, deleted_flag, op: self.name(), path: self.path().into() })
     }
 
-    fn write(&self, chroot: &Chroot, writer: &mut MultiWriter<'_>) -> Result<ResultKind> {
+    fn write(&self, options: &RequestOptions, writer: &mut MultiWriter<'_>) -> Result<ResultKind> {
         match self {
             Self::Check { version, .. } | Self::CheckHold { version, .. } => {
                 let path = self.path();
-                let server_path = server_path("check", path, chroot)?;
+                let server_path = server_path("check", path, options)?;
                 let version = version.to_wire("check", path)?;
                 CheckRequest { path: &server_path, version }.encode(&mut writer.op(OpCode::Check));
                 Ok(ResultKind::Check)
             }
             Self::Create(op) => {
-                let (opcode, path) = op.check(chroot)?;
-                op.write(chroot, &path, &mut writer.op(opcode));
+                let (opcode, path) = op.check(options)?;
+                op.write(options, &path, &mut writer.op(opcode));
                 Ok(ResultKind::Create)
             }
             Self::Delete(op) => {
-                op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::Delete))?;
+                op.write(&op.server_path(options)?, &mut writer.op(OpCode::Delete))?;
                 Ok(ResultKind::Delete)
             }
             Self::SetData(op) => {
-                op.write(&op.server_path(chroot)?, &mut writer.op(OpCode::SetData))?;
+                op.write(&op.server_path(options)?, &mut writer.op(OpCode::SetData))?;
                 Ok(ResultKind::SetData)
             }
         }
@@ -322,7 +326,7 @@ impl Encode for Transaction<'_> {
 
     fn encode(
         &mut self,
-        chroot: &Chroot,
+        options: &RequestOptions,
         out: &mut Buffer,
     ) -> Result<(Encoded, Self::DecodeState)> {
         out.reserve_pooled(64 * self.members.len());
@@ -332,15 +336,15 @@ impl Encode for Transaction<'_> {
         let mut decode_state = Vec::with_capacity(self.members.len());
         let mut growth = 0_isize;
         for member in &self.members {
-            decode_state.push(member.encode(chroot, &mut writer)?);
-            growth = growth.saturating_add(member.growth_in_log(chroot));
+            decode_state.push(member.encode(options, &mut writer)?);
+            growth = growth.saturating_add(member.growth_in_log(options));
         }
         writer.finish();
         frame::end_frame(out, start);
         let request_len = out.len() - start - 4;
         // A request that is too long by itself gets the error that names `max_request`.
-        if request_len <= chroot.max_log_record / 2 {
-            log_record::check_len(log_record::len(request_len, growth), chroot.max_log_record)?;
+        if request_len <= options.max_log_record / 2 {
+            log_record::check_len(log_record::len(request_len, growth), options.max_log_record)?;
         }
         let mut encoded = Encoded::without_watch(OpCode::Multi);
         encoded.is_empty = self.members.is_empty();
@@ -433,9 +437,9 @@ impl EncodedTransaction {
     }
 
     /// Adds an operation. After an error, the transaction is as it was.
-    pub(crate) fn push(&mut self, op: &TransactionOp<'_>, chroot: &Chroot) -> Result<()> {
+    pub(crate) fn push(&mut self, op: &TransactionOp<'_>, options: &RequestOptions) -> Result<()> {
         let len = self.frame.len();
-        let decode_state = op.0.encode(chroot, &mut MultiWriter::new(&mut self.frame));
+        let decode_state = op.0.encode(options, &mut MultiWriter::new(&mut self.frame));
         self.decode_state.push(decode_state.inspect_err(|_| self.frame.truncate(len))?);
         Ok(())
     }
@@ -457,7 +461,11 @@ impl Encode for EncodedTransaction {
         ""
     }
 
-    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, Self::DecodeState)> {
+    fn encode(
+        &mut self,
+        _: &RequestOptions,
+        out: &mut Buffer,
+    ) -> Result<(Encoded, Self::DecodeState)> {
         *out = std::mem::take(&mut self.frame);
         MultiWriter::new(out).finish();
         frame::end_frame(out, 0);
@@ -568,7 +576,7 @@ mod tests {
     #[test]
     fn a_bad_path_among_good_ones_is_named() {
         let mut bad = Transaction::new().create("/a", "").delete("/b/../c", Version::Any);
-        let error = bad.encode(&Chroot::new(""), &mut Buffer::default()).unwrap_err();
+        let error = bad.encode(&RequestOptions::new(""), &mut Buffer::default()).unwrap_err();
         assert!(error.to_string().starts_with("delete /b/../c: "), "{error}");
     }
 }

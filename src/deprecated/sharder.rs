@@ -70,7 +70,7 @@ impl QueueSharder {
         Ok(Self {
             client: client.with_retry(policy),
             path: Queue::new(client, path)?.path().to_owned(),
-            acl: client.scope().chroot.default_acl().to_vec(),
+            acl: client.scope().options.default_acl().to_vec(),
             election: Election::new(client, leader_path)?.name_style(NameStyle::Curator),
             // Curator's defaults.
             threshold: 10_000,

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::builder::ClientBuilder;
-use crate::client::chroot::Chroot;
 use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{Encoded, Operation};
+use crate::client::request_options::RequestOptions;
 use crate::error::Result;
 use crate::io::command::{Command, Sink};
 pub use crate::io::shared_watcher::SharedWatcher;
@@ -61,8 +61,12 @@ impl<O: Operation> Encode for WithSharedWatcher<O> {
         self.read.sets_watch()
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, O::DecodeState)> {
-        let (mut encoded, decode_state) = self.read.encode(chroot, out)?;
+    fn encode(
+        &mut self,
+        options: &RequestOptions,
+        out: &mut Buffer,
+    ) -> Result<(Encoded, O::DecodeState)> {
+        let (mut encoded, decode_state) = self.read.encode(options, out)?;
         let change = encoded.change.as_deref_mut();
         if let (Some(Change::Arm(arming)), Some(watcher)) = (change, self.watcher.take()) {
             arming.sink = Sink::Shared(watcher);

@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::client::chroot::Chroot;
 use crate::client::op::sealed::{Answer, Encode};
 use crate::client::op::{Create, GetData, Operation, SetData};
+use crate::client::request_options::RequestOptions;
 use crate::io::handoff::completion::Completion;
 use crate::io::handoff::slot::Slot;
 use crate::proto::body::Body;
@@ -20,11 +20,11 @@ use crate::session::{Machine, Options, Outcome, Reply, Request};
 
 /// Encodes and decodes for a client without a chroot.
 #[derive(Debug)]
-pub struct Codec(Chroot);
+pub struct Codec(RequestOptions);
 
 impl Default for Codec {
     fn default() -> Self {
-        Self(Chroot::new(""))
+        Self(RequestOptions::new(""))
     }
 }
 
@@ -53,7 +53,7 @@ impl Codec {
     pub fn got(&self, body: &[u8]) -> usize {
         let op = OpCode::GetData;
         let body = Body::copy_of(op, body);
-        let answer = Answer { op, code: Code::Ok, zxid: 1, body, chroot: &self.0 };
+        let answer = Answer { op, code: Code::Ok, zxid: 1, body, chroot: &self.0.chroot };
         GetData::decode(answer, ()).map_or(0, |(data, _)| data.len())
     }
 }

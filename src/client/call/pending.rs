@@ -28,16 +28,16 @@ pub(crate) fn decode<O: Operation>(
     scope: &Scope,
     at: impl FnOnce() -> Box<At>,
 ) -> Result<O::Reply> {
-    let chroot = &scope.chroot;
+    let chroot = &scope.options.chroot;
     match outcome {
         Outcome::Reply(Reply { op, code, zxid, body }) => {
             let answer = Answer { op, code: Code::from_raw(code), zxid, body, chroot };
             O::decode(answer, decode_state)
-                .map_err(|reply_error| reply_error.into_error(at(), chroot))
+                .map_err(|reply_error| reply_error.into_error(at(), &scope.options))
         }
         Outcome::Failed(failure) => Err(failure_to_error(failure, at(), &scope.shared)),
         Outcome::Batch(_) => {
-            Err(ReplyError::Shape("the answers of a batch").into_error(at(), chroot))
+            Err(ReplyError::Shape("the answers of a batch").into_error(at(), &scope.options))
         }
     }
 }

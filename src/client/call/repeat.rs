@@ -142,7 +142,7 @@ impl Call<'_> {
         repeat: Repeat,
     ) -> Result<(O::Reply, WatchKey)> {
         let mut frame = Buffer::default();
-        let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
+        let (encoded, decode_state) = op.encode(&client.scope.options, &mut frame)?;
         // The first request of a plain call reuses the call's start time, which saves a clock read.
         let is_first = !self.progress.has_submitted.get() && !self.retries_until_deadline();
         let slot = Slot::take();

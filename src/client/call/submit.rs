@@ -68,7 +68,7 @@ impl Client {
         }
         let mut frame = Buffer::default();
         let scope = &self.scope;
-        let (encoded, decode_state) = op.encode(&scope.chroot, &mut frame)?;
+        let (encoded, decode_state) = op.encode(&scope.options, &mut frame)?;
         let run = decoding_callback::<O>(scope.clone(), op.path(), decode_state, done);
         let token = Completion::callback(run, call.deadline().0, scope.shared.events.clone());
         let queued = call.enqueue(self, frame, encoded, token, O::NAME, op.path());
@@ -84,7 +84,7 @@ impl Call<'_> {
         op: &mut O,
     ) -> Result<(Pending<O::Reply>, WatchKey)> {
         let mut frame = Buffer::default();
-        let (encoded, decode_state) = op.encode(&client.scope.chroot, &mut frame)?;
+        let (encoded, decode_state) = op.encode(&client.scope.options, &mut frame)?;
         let mut slot = Slot::take();
         let token = Completion::slot(&slot);
         let armed = self
@@ -303,10 +303,10 @@ impl Scope {
 
     /// Wraps a callback so that it gets paths relative to this handle's chroot.
     fn with_relative_paths(&self, mut callback: WatchCallback) -> WatchCallback {
-        if self.chroot.prefix().is_empty() {
+        if self.options.chroot.prefix().is_empty() {
             return callback;
         }
-        let chroot = self.chroot.clone();
+        let chroot = self.options.chroot.clone();
         Box::new(move |mut event| {
             event.path = chroot.to_client_path(event.path);
             callback(event);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
-use crate::client::chroot::Chroot;
+use crate::client::request_options::RequestOptions;
 use crate::client::system_nodes::{self, WriteKind};
 use crate::client::watch::Watcher;
 use crate::error::{Error, Result};
@@ -74,8 +74,12 @@ macro_rules! path_operation {
                 true
             }
 
-            fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-                let path = server_path($method, &self.path, chroot)?;
+            fn encode(
+                &mut self,
+                options: &RequestOptions,
+                out: &mut Buffer,
+            ) -> Result<(Encoded, ())> {
+                let path = server_path($method, &self.path, options)?;
                 let encoded = Encoded::new(out, OpCode::$op, 4 + path.len(), |out| {
                     PathRequest { path: &path }.encode(&mut Writer::new(out));
                 });
@@ -143,7 +147,7 @@ impl Encode for WhoAmI {
         true
     }
 
-    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+    fn encode(&mut self, _: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
         Ok((Encoded::new(out, OpCode::WhoAmI, 0, |_| {}), ()))
     }
 }
@@ -206,7 +210,7 @@ impl Encode for GetConfig {
         self.watcher.is_some()
     }
 
-    fn encode(&mut self, _: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+    fn encode(&mut self, _: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
         let watcher = self.watcher.take();
         let watch = watcher.is_some();
         let mut encoded = Encoded::new(out, OpCode::GetData, 5 + CONFIG_PATH.len(), |out| {
@@ -280,8 +284,8 @@ impl Encode for Reconfig {
         ""
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        chroot.check_writable("reconfig", "")?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        options.check_writable("reconfig", "")?;
         system_nodes::check(WriteKind::Join, "", self.joining.as_deref().map(str::as_bytes))
             .map_err(|why| Error::invalid("reconfig", "", why))?;
         let encoded = Encoded::new(out, OpCode::Reconfig, 256, |out| {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
-use crate::client::chroot::Chroot;
 use crate::client::log_record::{self, EPHEMERAL_FLAG_LEN, OPERATION_GROWTH, SEQUENCE_NUMBER_LEN};
+use crate::client::request_options::RequestOptions;
 use crate::client::system_nodes::WriteKind;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
@@ -142,23 +142,23 @@ impl<'a> Create<'a> {
     /// Checks everything that can be checked without the server, and returns the opcode and the
     /// server's path.
     #[inline(always)]
-    pub(crate) fn check(&self, chroot: &Chroot) -> Result<(OpCode, Cow<'_, str>)> {
+    pub(crate) fn check(&self, options: &RequestOptions) -> Result<(OpCode, Cow<'_, str>)> {
         let write =
             if self.is_sequential() { WriteKind::CreateSequential } else { WriteKind::Create };
         let path =
-            chroot.to_server_path_for_write("create", &self.path, write, self.data.as_deref())?;
-        Ok((self.opcode(chroot)?, path))
+            options.to_server_path_for_write("create", &self.path, write, self.data.as_deref())?;
+        Ok((self.opcode(options)?, path))
     }
 
     #[inline(always)]
-    fn effective_acl<'c>(&'c self, chroot: &'c Chroot) -> &'c [Acl] {
-        self.acl.as_deref().unwrap_or_else(|| chroot.default_acl())
+    fn effective_acl<'c>(&'c self, options: &'c RequestOptions) -> &'c [Acl] {
+        self.acl.as_deref().unwrap_or_else(|| options.default_acl())
     }
 
     #[inline(always)]
-    fn opcode(&self, chroot: &Chroot) -> Result<OpCode> {
+    fn opcode(&self, options: &RequestOptions) -> Result<OpCode> {
         let invalid = |why: &str| Err(Error::invalid("create", &self.path, why));
-        if self.effective_acl(chroot).is_empty() {
+        if self.effective_acl(options).is_empty() {
             return invalid("the ACL is empty, so nobody could access the node");
         }
         match (self.ttl, self.mode) {
@@ -180,17 +180,17 @@ impl<'a> Create<'a> {
     }
 
     /// Returns by how many bytes the operation grows in the [server's log](log_record).
-    pub(crate) fn growth_in_log(&self, chroot: &Chroot) -> isize {
+    pub(crate) fn growth_in_log(&self, options: &RequestOptions) -> isize {
         let has_flag = self.ttl.is_none() && self.mode != CreateMode::Container;
         let flag_len = if has_flag { EPHEMERAL_FLAG_LEN } else { 0 };
         let number_len = if self.is_sequential() { SEQUENCE_NUMBER_LEN } else { 0 };
-        log_record::acl_growth(self.effective_acl(chroot), chroot.identities.acl_len())
+        log_record::acl_growth(self.effective_acl(options), options.identities.acl_len())
             .saturating_add(OPERATION_GROWTH + flag_len + number_len)
     }
 
     /// Writes the request's body. Must be called after [`check`](Self::check).
-    pub(crate) fn write(&self, chroot: &Chroot, server_path: &str, w: &mut Writer<'_>) {
-        let acl = self.effective_acl(chroot);
+    pub(crate) fn write(&self, options: &RequestOptions, server_path: &str, w: &mut Writer<'_>) {
+        let acl = self.effective_acl(options);
         let data = self.data.as_deref();
         match self.ttl.and_then(ttl_ms) {
             Some(ttl_ms) => {
@@ -226,12 +226,12 @@ impl Encode for Create<'_> {
         &self.path
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let (op, path) = self.check(chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let (op, path) = self.check(options)?;
         let data_len = self.data.as_ref().map_or(0, |data| data.len());
-        let len = path.len() + data_len + 64 * self.effective_acl(chroot).len();
+        let len = path.len() + data_len + 64 * self.effective_acl(options).len();
         let encoded =
-            Encoded::new(out, op, len, |out| self.write(chroot, &path, &mut Writer::new(out)));
+            Encoded::new(out, op, len, |out| self.write(options, &path, &mut Writer::new(out)));
         Ok((encoded, ()))
     }
 }
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_time_to_live_out_of_range_is_refused_here() {
-        let create = |ttl| Create::new("/a").ttl(ttl).check(&Chroot::new("")).map(drop);
+        let create = |ttl| Create::new("/a").ttl(ttl).check(&RequestOptions::new("")).map(drop);
         assert!(create(Duration::ZERO).is_err());
         assert!(create(Duration::from_micros(999)).is_err());
         assert!(create(Duration::from_millis(1)).is_ok());
@@ -276,16 +276,16 @@ mod tests {
         assert!(create(Duration::from_millis(0x100_0000_0000)).is_err());
         assert!(create(Duration::MAX).is_err());
         let ephemeral = Create::new("/a").ttl(Duration::from_secs(1)).mode(CreateMode::Ephemeral);
-        assert!(ephemeral.check(&Chroot::new("")).map(drop).is_err());
+        assert!(ephemeral.check(&RequestOptions::new("")).map(drop).is_err());
     }
 
     #[test]
     fn a_sequential_name_may_end_in_a_slash() {
-        assert!(Create::new("/a/").check(&Chroot::new("")).map(drop).is_err());
+        assert!(Create::new("/a/").check(&RequestOptions::new("")).map(drop).is_err());
         assert!(
             Create::new("/a/")
                 .mode(CreateMode::EphemeralSequential)
-                .check(&Chroot::new(""))
+                .check(&RequestOptions::new(""))
                 .map(drop)
                 .is_ok()
         );

@@ -43,6 +43,7 @@ pub use crate::proto::watcher_type::WatcherType;
 pub use write::{Delete, SetAcl, SetData, Version};
 
 use crate::client::chroot::Chroot;
+use crate::client::request_options::RequestOptions;
 use crate::client::watch::Watcher;
 use crate::error::{At, Error, Result};
 use crate::io::command::Sink;
@@ -76,7 +77,7 @@ pub trait Operation: sealed::Encode {
 }
 
 pub(crate) mod sealed {
-    use super::{Body, Buffer, Chroot, Code, DecodeError, Encoded, Error, OpCode};
+    use super::{Body, Buffer, Chroot, Code, DecodeError, Encoded, Error, OpCode, RequestOptions};
 
     /// Encoding of the request.
     pub trait Encode: Send {
@@ -101,7 +102,7 @@ pub(crate) mod sealed {
         /// Appends one request to `out`.
         fn encode(
             &mut self,
-            chroot: &Chroot,
+            options: &RequestOptions,
             out: &mut Buffer,
         ) -> Result<(Encoded, Self::DecodeState), Error>;
     }
@@ -212,16 +213,16 @@ impl Answer<'_> {
 impl ReplyError {
     /// Converts this to an [`Error`] for the operation `at`. The message of a refusal may mention
     /// the chroot, or the client's identities.
-    pub(crate) fn into_error(self, at: Box<At>, chroot: &Chroot) -> Error {
+    pub(crate) fn into_error(self, at: Box<At>, options: &RequestOptions) -> Error {
         match self {
             Self::Code(Code::SessionExpired) => Error::SessionExpired { sent: true, at },
             Self::Member { code: Code::SessionExpired, op, path, .. } => {
                 Error::SessionExpired { sent: true, at: At::new(op, path) }
             }
             Self::Code(Code::AuthFailed) => Error::auth_failed(true, at),
-            Self::Code(code) => Error::Refused { code, at: with_context(at, code, chroot) },
+            Self::Code(code) => Error::Refused { code, at: with_context(at, code, options) },
             Self::Member { index, code, op, path, is_lost } => {
-                let at = with_context(At::new(op, path), code, chroot).with_hold_lost(is_lost);
+                let at = with_context(At::new(op, path), code, options).with_hold_lost(is_lost);
                 Error::Transaction { index, code, at }
             }
             Self::Bytes(error) => Error::Protocol { what: error.to_string().into(), at },
@@ -231,17 +232,17 @@ impl ReplyError {
 }
 
 /// Adds the code and the chroot to `at`. For `NoAuth`, also adds the client's identities.
-fn with_context(at: Box<At>, code: Code, chroot: &Chroot) -> Box<At> {
-    let at = at.with_code(code).with_chroot(chroot.prefix());
-    if code == Code::NoAuth { at.with_identities(chroot.identities.to_string()) } else { at }
+fn with_context(at: Box<At>, code: Code, options: &RequestOptions) -> Box<At> {
+    let at = at.with_code(code).with_chroot(options.chroot.prefix());
+    if code == Code::NoAuth { at.with_identities(options.identities.to_string()) } else { at }
 }
 
 /// Validates `path` and converts it to the server's path.
 pub(super) fn server_path<'a>(
     op: &'static str,
     path: &'a str,
-    chroot: &Chroot,
+    options: &RequestOptions,
 ) -> Result<std::borrow::Cow<'a, str>> {
     path::validate(path).map_err(|why| Error::invalid(op, path, why))?;
-    Ok(chroot.to_server_path(path))
+    Ok(options.chroot.to_server_path(path))
 }

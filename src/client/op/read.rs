@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
-use crate::client::chroot::Chroot;
+use crate::client::request_options::RequestOptions;
 use crate::client::watch::Watcher;
 use crate::error::Result;
 use crate::proto::acl::Acl;
@@ -85,8 +85,8 @@ macro_rules! watched_read {
                 self.watcher.is_some()
             }
 
-            fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-                let path = server_path($method, &self.path, chroot)?;
+            fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+                let path = server_path($method, &self.path, options)?;
                 let watcher = self.watcher.take();
                 let watch = watcher.is_some();
                 let encoded = Encoded::new(out, OpCode::$op, 5 + path.len(), |out| {
@@ -179,8 +179,8 @@ impl Encode for GetAcl<'_> {
         true
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("get_acl", &self.path, chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = server_path("get_acl", &self.path, options)?;
         let encoded = Encoded::new(out, OpCode::GetAcl, 4 + path.len(), |out| {
             PathRequest { path: &path }.encode(&mut Writer::new(out));
         });
@@ -272,14 +272,14 @@ impl Encode for MultiRead {
         true
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, usize)> {
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, usize)> {
         let mut paths = Vec::with_capacity(self.items.len());
         for item in &self.items {
             let (op, path) = match item {
                 ReadItem::Children(path) => (OpCode::GetChildren, path),
                 ReadItem::Data(path) => (OpCode::GetData, path),
             };
-            paths.push((op, server_path("multi_read", path, chroot)?));
+            paths.push((op, server_path("multi_read", path, options)?));
         }
         let len = paths.iter().map(|(_, path)| 14 + path.len()).sum::<usize>() + 9;
         let mut encoded = Encoded::new(out, OpCode::MultiRead, len, |out| {

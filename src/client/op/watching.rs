@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
-use crate::client::chroot::Chroot;
+use crate::client::request_options::RequestOptions;
 use crate::client::watch::Watcher;
 use crate::error::Result;
 use crate::proto::buffer::Buffer;
@@ -75,8 +75,8 @@ impl Encode for AddWatch<'_> {
         self.watcher.is_some()
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("add_watch", &self.path, chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = server_path("add_watch", &self.path, options)?;
         let (mode, kind) = match self.mode {
             WatchMode::Persistent => (0, WatchKind::Persistent),
             WatchMode::Recursive => (1, WatchKind::Recursive),
@@ -123,8 +123,8 @@ impl Encode for RemoveWatches<'_> {
         &self.path
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("remove_watches", &self.path, chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = server_path("remove_watches", &self.path, options)?;
         let kind = self.kind.raw();
         let mut encoded = Encoded::new(out, OpCode::RemoveWatches, 8 + path.len(), |out| {
             RemoveWatchesRequest { path: &path, kind }.encode(&mut Writer::new(out));
@@ -172,8 +172,8 @@ impl Encode for CheckWatches<'_> {
         true
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = server_path("check_watches", &self.path, chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = server_path("check_watches", &self.path, options)?;
         let kind = self.kind.raw();
         let encoded = Encoded::new(out, OpCode::CheckWatches, 8 + path.len(), |out| {
             RemoveWatchesRequest { path: &path, kind }.encode(&mut Writer::new(out));

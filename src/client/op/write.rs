@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
-use crate::client::chroot::Chroot;
+use crate::client::request_options::RequestOptions;
 use crate::client::system_nodes::WriteKind;
 use crate::error::{Error, Result};
 use crate::proto::acl::Acl;
@@ -84,8 +84,8 @@ impl<'a> SetData<'a> {
     }
 
     #[inline(always)]
-    pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.to_server_path_for_write(
+    pub(crate) fn server_path(&self, options: &RequestOptions) -> Result<Cow<'_, str>> {
+        options.to_server_path_for_write(
             "set_data",
             &self.path,
             WriteKind::SetData,
@@ -103,8 +103,8 @@ impl Encode for SetData<'_> {
         &self.path
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = self.server_path(chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = self.server_path(options)?;
         let len = 12 + path.len() + self.data.as_ref().map_or(0, |data| data.len());
         let mut written = Ok(());
         let encoded = Encoded::new(out, OpCode::SetData, len, |out| {
@@ -152,8 +152,8 @@ impl<'a> Delete<'a> {
     }
 
     #[inline(always)]
-    pub(crate) fn server_path(&self, chroot: &Chroot) -> Result<Cow<'_, str>> {
-        chroot.to_server_path_for_write("delete", &self.path, WriteKind::Delete, None)
+    pub(crate) fn server_path(&self, options: &RequestOptions) -> Result<Cow<'_, str>> {
+        options.to_server_path_for_write("delete", &self.path, WriteKind::Delete, None)
     }
 }
 
@@ -166,8 +166,8 @@ impl Encode for Delete<'_> {
         &self.path
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
-        let path = self.server_path(chroot)?;
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
+        let path = self.server_path(options)?;
         let mut written = Ok(());
         let encoded = Encoded::new(out, OpCode::Delete, 8 + path.len(), |out| {
             written = self.write(&path, &mut Writer::new(out));
@@ -216,9 +216,9 @@ impl Encode for SetAcl<'_> {
         &self.path
     }
 
-    fn encode(&mut self, chroot: &Chroot, out: &mut Buffer) -> Result<(Encoded, ())> {
+    fn encode(&mut self, options: &RequestOptions, out: &mut Buffer) -> Result<(Encoded, ())> {
         let path =
-            chroot.to_server_path_for_write("set_acl", &self.path, WriteKind::SetAcl, None)?;
+            options.to_server_path_for_write("set_acl", &self.path, WriteKind::SetAcl, None)?;
         if self.acl.is_empty() {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));

@@ -2,9 +2,9 @@
 
 use super::BASE_ALLOCATION;
 use super::script::FuzzInput;
-use crate::client::chroot::Chroot;
 use crate::client::op::sealed::Answer;
 use crate::client::op::{self, Operation};
+use crate::client::request_options::RequestOptions;
 use crate::client::transaction::Transaction;
 use crate::error::At;
 use crate::proto::acl::Acl;
@@ -41,10 +41,10 @@ struct ServerMessage<'a> {
 impl ServerMessage<'_> {
     /// Decodes the body as the reply to `op`. If that fails, checks that the error has a message.
     fn decode_as<O: Operation>(self, mut op: O) {
-        let chroot = Chroot::new("/app");
+        let options = RequestOptions::new("/app");
         let name = O::NAME;
         let path = op.path().to_owned();
-        let Ok((request, decode_state)) = op.encode(&chroot, &mut Buffer::default()) else {
+        let Ok((request, decode_state)) = op.encode(&options, &mut Buffer::default()) else {
             return;
         };
         let code = Code::from_raw(self.code);
@@ -53,10 +53,10 @@ impl ServerMessage<'_> {
             code,
             zxid: 7,
             body: Body::borrowed(self.body),
-            chroot: &chroot,
+            chroot: &options.chroot,
         };
         if let Err(reply_error) = O::decode(answer, decode_state) {
-            let error = reply_error.into_error(At::new(name, path), &chroot);
+            let error = reply_error.into_error(At::new(name, path), &options);
             assert!(!error.to_string().is_empty());
         }
     }

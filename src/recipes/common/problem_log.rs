@@ -141,7 +141,7 @@ impl<'a> ProblemEntry<'a> {
     }
 
     fn server_path(&self) -> String {
-        path::escaped(&self.scope.chroot.to_server_path(self.path))
+        path::escaped(&self.scope.options.chroot.to_server_path(self.path))
     }
 }
 

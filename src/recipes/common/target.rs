@@ -31,7 +31,7 @@ impl Target {
         Ok(Self {
             client: client.clone(),
             path: path.into(),
-            acl: client.scope().chroot.default_acl().into(),
+            acl: client.scope().options.default_acl().into(),
             cancel: Cancel::default(),
         })
     }
@@ -65,7 +65,8 @@ impl Target {
     /// to a session share a separate `T` for that session.
     pub(crate) fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<Registered<T>> {
         let scope = self.client.scope();
-        let name = format!("{:?}{}{}", scope.pinned_epoch, scope.chroot.prefix(), self.path);
+        let name =
+            format!("{:?}{}{}", scope.pinned_epoch, scope.options.chroot.prefix(), self.path);
         scope.shared.registry.get(name)
     }
 
@@ -78,7 +79,7 @@ impl Target {
     /// `name_len` bytes. Half of the request remains free for data.
     pub(crate) fn max_batch_len(&self, name_len: usize) -> usize {
         let scope = self.client.scope();
-        let path = scope.chroot.prefix().len() + self.path.len() + name_len;
+        let path = scope.options.chroot.prefix().len() + self.path.len() + name_len;
         scope.max_request / 2 / (path + OP_OVERHEAD_BYTES)
     }
 

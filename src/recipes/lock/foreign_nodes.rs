@@ -51,7 +51,7 @@ pub(super) fn warn_once(
 ///
 /// An unknown node is often harmless, so it must not use up the warnings about other families.
 fn note_warning(target: &Target, mismatch: &Mismatch) -> bool {
-    let path = format!("{}{}", target.client.scope().chroot.prefix(), target.path);
+    let path = format!("{}{}", target.client.scope().options.chroot.prefix(), target.path);
     let [other_family, unknown] = &target.client.shared().warned_lock_paths;
     let mut paths = if mismatch.is_unknown() { unknown } else { other_family }.lock();
     paths.len() < MAX_WARNED_PATHS && paths.insert(path)

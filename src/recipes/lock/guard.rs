@@ -206,7 +206,7 @@ impl Hold {
 
     /// Returns a proof that this process holds the lock, which another process can check.
     pub fn sequencer(&self) -> Sequencer {
-        let path = self.session().scope().chroot.to_server_path(self.path());
+        let path = self.session().scope().options.chroot.to_server_path(self.path());
         Sequencer::new(
             self.fence(),
             self.held_node.czxid(),

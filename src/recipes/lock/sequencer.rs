@@ -130,7 +130,7 @@ impl Sequencer {
 
     /// Returns the path of the node relative to the chroot of `client`.
     fn path_for(&self, client: &Client) -> Result<String> {
-        let chroot = &client.scope().chroot;
+        let chroot = &client.scope().options.chroot;
         if !chroot.contains(&self.path) {
             let why = "it is outside the client's chroot";
             return Err(Error::invalid("sequencer", &self.path, why));

@@ -103,7 +103,7 @@ impl OneShotWatches {
         turn.wake_on_events(watch_queue.events());
         Self {
             watch_queue,
-            chroot: session.scope().chroot.clone(),
+            chroot: session.scope().options.chroot.clone(),
             watches_by_path: HashMap::new(),
             comparison_connection: session.scope().connection(),
             is_filled: false,
