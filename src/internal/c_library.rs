@@ -9,6 +9,7 @@ use crate::client::op::sealed::{Answer, Encode, ReplyError};
 use crate::client::op::{Encoded, Operation};
 use crate::client::request_options::RequestOptions;
 use crate::error::Result;
+use crate::io::call_order::CallOrder;
 use crate::io::command::{Command, Sink};
 pub use crate::io::shared_watcher::SharedWatcher;
 use crate::proto::buffer::Buffer;
@@ -18,7 +19,7 @@ use crate::session::Change;
 /// no request for `stall_timeout`. That replaces the call timeout. Shared watchers need such a
 /// client.
 pub fn with_strict_order(mut builder: ClientBuilder, stall_timeout: Duration) -> ClientBuilder {
-    builder.stall_timeout = Some(stall_timeout);
+    builder.call_order = CallOrder::Strict { stall_timeout };
     builder.call_timeout(None)
 }
 

@@ -36,6 +36,7 @@
 //! thread does not wait for the event thread. The [monitor thread](monitor::thread) ends in the
 //! same way.
 
+pub(crate) mod call_order;
 pub(crate) mod clean_ups;
 pub(crate) mod command;
 pub(crate) mod connect_hooks;

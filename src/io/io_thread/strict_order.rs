@@ -10,6 +10,7 @@
 use std::time::{Duration, Instant};
 
 use super::IoThread;
+use crate::io::call_order::CallOrder;
 use crate::session::search::DisconnectCause;
 use crate::session::{Effect, Failure, Outcome};
 
@@ -29,15 +30,16 @@ pub(super) struct StrictOrder {
 }
 
 impl StrictOrder {
-    pub(super) fn new(stall_timeout: Duration) -> Self {
-        Self {
+    pub(super) fn of(order: CallOrder) -> Option<Self> {
+        let CallOrder::Strict { stall_timeout } = order else { return None };
+        Some(Self {
             stall_timeout,
             stall_deadline: None,
             progress: None,
             is_stalled: false,
             is_loss_pending: false,
             earlier_commands: 0,
-        }
+        })
     }
 }
 

@@ -67,7 +67,7 @@ impl Fixture {
             merge_reads: false,
             sync_heartbeats: true,
             when_disconnected: WhenDisconnected::Wait,
-            stall_timeout: None,
+            call_order: CallOrder::Independent,
             max_in_flight: 100,
             max_unsent_bytes: 1 << 30,
             auths: Vec::new(),

@@ -5,7 +5,8 @@ use crate::io::shared_watcher::SharedWatcher;
 
 /// A client with two reads in flight for one watcher.
 fn reading_twice() -> (Fixture, Arc<SharedWatcher>, [Slot; 2]) {
-    let mut fixture = Fixture::with(|setup| setup.stall_timeout = Some(TIMEOUT));
+    let mut fixture =
+        Fixture::with(|setup| setup.call_order = CallOrder::Strict { stall_timeout: TIMEOUT });
     fixture.connect(7, false);
     let watcher = SharedWatcher::new(|_, _| ());
     let reads = [1, 2].map(|id| fixture.watch_by(id, Sink::Shared(watcher.clone())));

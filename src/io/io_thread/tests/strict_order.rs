@@ -10,7 +10,7 @@ const SENT: Failure = Failure::ConnectionLoss { sent: true };
 
 fn connected() -> (Fixture, TcpStream) {
     let (mut fixture, server) = socket::connected();
-    fixture.io.strict_order = Some(StrictOrder::new(STALL));
+    fixture.io.strict_order = StrictOrder::of(CallOrder::Strict { stall_timeout: STALL });
     (fixture, server)
 }
 
