@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::model::{BatchRequest, RecordedReply};
 use super::{ERROR_CODES, EVENT_KINDS, PATHS};
-use crate::fuzzing::script::FuzzInput;
+use crate::internal::fuzzing::script::FuzzInput;
 use crate::proto::code::Code;
 use crate::proto::connect::ConnectResponse;
 use crate::proto::event::WatcherEvent;
