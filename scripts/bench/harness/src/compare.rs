@@ -8,10 +8,7 @@ pub mod failover;
 mod idle;
 mod load;
 mod once;
-pub mod peers;
-mod place;
 mod rates;
-pub mod rows;
 mod servers;
 
 use std::collections::{HashMap, HashSet};
@@ -21,18 +18,15 @@ use std::time::{Duration, Instant};
 use zk_bench::Result;
 use zookeeper_blocking::Client;
 
+use crate::peers::{self, Peer};
+use crate::place::{self, Place};
 use crate::record::{self, Sink};
 use crate::report;
+use crate::rows::{self, CHILDREN, Cell, SIZES};
 use backlog::Backlog;
 use driver::{Driver, Ended};
 use load::Load;
-use peers::Peer;
-use place::Place;
-use rows::{CHILDREN, Cell, SIZES};
 use servers::Servers;
-
-/// The directory of RESULTS.md.
-pub const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 pub fn run(args: &[&str]) -> Result<()> {
     let start = Instant::now();

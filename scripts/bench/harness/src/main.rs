@@ -1,8 +1,11 @@
 //! The measuring process, the measured processes, and the null server.
 
 mod compare;
+mod peers;
+mod place;
 mod record;
 mod report;
+mod rows;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -47,9 +50,7 @@ fn main() -> ExitCode {
         ["report", file] => report::write(Path::new(file)),
         ["null-server"] => null_server::run(),
         ["proxy", target] => proxy::run(target),
-        ["prepare", address] => {
-            ours::prepare(address, &compare::rows::SIZES, compare::rows::CHILDREN)
-        }
+        ["prepare", address] => ours::prepare(address, &rows::SIZES, rows::CHILDREN),
         ["client", peer, job @ ..] => client(peer, job),
         _ => Err(USAGE.into()),
     })

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use zk_bench::Result;
 
-use crate::compare::rows::Cell;
+use crate::rows::Cell;
 
 /// The names of the facts that the report reads.
 pub const ROUNDS: &str = "rounds";
@@ -144,7 +144,7 @@ impl Spread {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::rows::CONNECT;
+    use crate::rows::CONNECT;
 
     fn median(values: &[f64]) -> Option<f64> {
         Spread::of(values.to_vec()).map(|spread| spread.median)

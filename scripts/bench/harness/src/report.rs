@@ -11,9 +11,9 @@ use std::path::Path;
 
 use zk_bench::Result;
 
-use crate::compare::HOME;
-use crate::compare::rows::{self, grouped};
+use crate::place::HOME;
 use crate::record::{self, Run};
+use crate::rows::{self, grouped};
 
 /// A run is not published if other processes kept more CPUs busy than this, on average.
 pub const MAX_OTHER_CPUS: f64 = 0.1;

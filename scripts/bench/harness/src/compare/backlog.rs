@@ -8,7 +8,7 @@ use zk_bench::wire::{item, queue};
 use zk_bench::{Result, checks};
 use zookeeper_blocking::{Client, CreateMode, Transaction, op};
 
-use crate::compare::rows::Cell;
+use crate::rows::Cell;
 
 /// A queue on a server, and the numbers of its items. It serves one measurement after the other.
 pub(super) struct Backlog {

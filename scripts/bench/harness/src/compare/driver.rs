@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use zk_bench::{NO_SUCH_CALL, Result, cue};
 
-use super::peers::Peer;
-use super::place::Place;
+use crate::peers::Peer;
+use crate::place::Place;
 
 pub(super) struct Driver {
     child: Child,

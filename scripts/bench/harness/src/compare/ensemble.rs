@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 use zk_bench::Result;
 use zookeeper_blocking::four_letter_word;
 
-use super::HOME;
+use crate::place::HOME;
 
 pub(super) const MEMBERS: usize = 3;
 

@@ -11,11 +11,12 @@ use zk_bench::Result;
 use zk_bench::failover::NODE;
 use zookeeper_blocking::Client;
 
+use super::Options;
 use super::driver::{Driver, Ended};
 use super::ensemble::{Ensemble, MEMBERS};
 use super::load::Load;
-use super::peers::{self, Peer};
-use super::{HOME, Options, place};
+use crate::peers::{self, Peer};
+use crate::place::{self, HOME};
 use crate::record::{self, Spread};
 use crate::report::{MAX_OTHER_CPUS, save, table};
 

@@ -9,8 +9,8 @@ use zookeeper_blocking::op;
 
 use super::Bench;
 use super::driver::Driver;
-use super::peers::Peer;
-use super::rows::IDLE_CACHE;
+use crate::peers::Peer;
+use crate::rows::IDLE_CACHE;
 
 /// A process with a full cache, behind a proxy that counts its bytes.
 pub(super) struct IdleCache {

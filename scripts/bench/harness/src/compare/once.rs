@@ -10,8 +10,8 @@ use zookeeper_blocking::op;
 
 use super::Bench;
 use super::driver::{Driver, Ended, Memory};
-use super::peers::Peer;
-use super::rows::{Cell, GROWTH, KEPT, REAL};
+use crate::peers::Peer;
+use crate::rows::{Cell, GROWTH, KEPT, REAL};
 
 /// The output of one process: names and values.
 type Figures = Vec<(&'static str, f64)>;

@@ -8,9 +8,9 @@ use zk_bench::{Result, checks};
 
 use super::backlog::Backlog;
 use super::driver::Driver;
-use super::peers::Peer;
-use super::rows::{Cell, TLS};
 use super::{Bench, servers};
+use crate::peers::Peer;
+use crate::rows::{Cell, TLS};
 
 /// The time that a driver may need beyond the measured time.
 const GRACE: Duration = Duration::from_secs(20);

@@ -13,8 +13,8 @@ use zk_bench::Result;
 use zk_bench::proxy::Proxy;
 
 use super::driver::Driver;
-use super::place::Place;
-use super::rows::{Cell, DISTANCES, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS, delay_ms};
+use crate::place::Place;
+use crate::rows::{Cell, DISTANCES, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS, delay_ms};
 
 pub(super) struct Servers {
     pub(super) null: Driver,

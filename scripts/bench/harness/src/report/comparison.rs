@@ -1,9 +1,9 @@
 //! The figures of each library in a row, and how this crate compares with the best other one.
 
 use super::rounded;
-use crate::compare::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
-use crate::compare::rows::Cell;
+use crate::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
 use crate::record::{Run, Spread};
+use crate::rows::Cell;
 
 /// Returns a figure of the fastest variant of a library.
 pub(super) fn figure(run: &Run, cell: &Cell, library: &Library, name: &str) -> Option<Spread> {
@@ -54,7 +54,7 @@ fn verdict(ours: Spread, other: Spread) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::rows::MAIN;
+    use crate::rows::MAIN;
 
     #[test]
     fn a_lead_within_the_noise_is_level() {

@@ -2,9 +2,9 @@
 
 use super::comparison::{VERDICT_RULE, best, figure, missing, standing};
 use super::{rounded, table};
-use crate::compare::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
-use crate::compare::rows::{CONNECT, Cell, IDLE_CACHE, MAIN, README, SLOWER};
+use crate::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
 use crate::record::{self, Run, Spread};
+use crate::rows::{CONNECT, Cell, IDLE_CACHE, MAIN, README, SLOWER};
 
 pub(super) fn results(run: &Run) -> String {
     let main = rates(run, &MAIN);

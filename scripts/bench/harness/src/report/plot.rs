@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::comparison::figure;
-use crate::compare::peers::{LIBRARIES, Library, OURS};
-use crate::compare::rows::{Cell, PLOT};
+use crate::peers::{LIBRARIES, Library, OURS};
 use crate::record::Run;
+use crate::rows::{Cell, PLOT};
 
 const COLUMNS: usize = 3;
 const MARGIN: f64 = 14.0;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use zk_bench::ours::families::{self, Family};
 
 use super::{rounded, table};
-use crate::compare::peers::NAMES;
-use crate::compare::rows::{self, Cell};
+use crate::peers::NAMES;
 use crate::record::{Run, Spread};
+use crate::rows::{self, Cell};
 
 /// These figures appear in quotients.
 const HIDDEN: [&str; 4] = ["calls", "seconds", "cpu_us", "switches"];

@@ -175,7 +175,7 @@ const fn cell(server: &'static str, work: &'static str, n: usize, size: usize) -
 
 impl Cell {
     /// Returns the arguments of a driver.
-    pub(super) fn job(&self, address: &str, seconds: f64) -> [String; 5] {
+    pub fn job(&self, address: &str, seconds: f64) -> [String; 5] {
         let prefix = if self.server == GROWTH { "growth-" } else { "" };
         [
             address.to_owned(),
@@ -187,7 +187,7 @@ impl Cell {
     }
 
     /// Whether the work is repeated for a given time.
-    pub(super) fn is_rate(&self) -> bool {
+    pub fn is_rate(&self) -> bool {
         let is_call = self.work.starts_with("sync-") || self.work.starts_with("pipe-");
         let is_repeated = is_call || self.is_recipe() || matches!(self.work, "beside" | "watch");
         is_repeated && self.server != GROWTH
@@ -197,13 +197,13 @@ impl Cell {
         matches!(self.work, "lock" | "lock-sessions" | "add" | "take" | "hold") || self.is_pool()
     }
 
-    pub(super) fn is_pool(&self) -> bool {
+    pub fn is_pool(&self) -> bool {
         self.work.starts_with("pool-")
     }
 
     /// Returns the repeated work that a client does in this row. A client without a call for many
     /// nodes makes one call for each, with 1,000 in flight.
-    pub(super) fn rate_for(&self, peer: &str) -> Option<Self> {
+    pub fn rate_for(&self, peer: &str) -> Option<Self> {
         let work = match self.work {
             _ if self.is_rate() => return Some(self.clone()),
             "make" if peer != "ours" => "pipe-create",

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use zk_bench::Result;
 
-use super::HOME;
-use super::place::say;
+use crate::place::HOME;
+use crate::place::say;
 use crate::record;
 
 #[derive(Clone, Debug)]
@@ -15,7 +15,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    pub(super) fn is_jvm(&self) -> bool {
+    pub fn is_jvm(&self) -> bool {
         matches!(self.name, "java" | "curator")
     }
 }
@@ -58,12 +58,12 @@ pub const OTHER_RUST: &[Library] = &[LIBRARIES[1], LIBRARIES[2]];
 pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[3], LIBRARIES[4], LIBRARIES[5]];
 
 /// Returns the clients of a full run.
-pub(super) fn published() -> Vec<&'static str> {
+pub fn published() -> Vec<&'static str> {
     LIBRARIES.iter().flat_map(|library| library.peers).copied().collect()
 }
 
 /// Returns those of these clients that are built, and prints the missing ones.
-pub(super) fn found(programs: &Path, names: &[&'static str]) -> Result<Vec<Peer>> {
+pub fn found(programs: &Path, names: &[&'static str]) -> Result<Vec<Peer>> {
     let mut found = vec![];
     for &name in names {
         let (needs, program) = program(name, programs)?;
@@ -118,7 +118,7 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
 }
 
 /// Whether the tree is that of its commit, except for the files that a run writes.
-pub(super) fn is_clean() -> Result<bool> {
+pub fn is_clean() -> Result<bool> {
     let mut git = vec!["git", "-C", HOME, "status", "--porcelain", "--branch"];
     git.extend(["--", ":/", ":!RESULTS.*", ":!FAILOVER.md", ":(top,exclude)README.md"]);
     // The first line names the branch. Without it, git has failed.
@@ -126,7 +126,7 @@ pub(super) fn is_clean() -> Result<bool> {
 }
 
 /// Returns the exact versions.
-pub(super) fn versions(programs: &Path, peers: &[Peer]) -> Result<Vec<(String, String)>> {
+pub fn versions(programs: &Path, peers: &[Peer]) -> Result<Vec<(String, String)>> {
     let commit = say(&["git", "-C", HOME, "rev-parse", "--short=12", "HEAD"])?;
     let changed = if is_clean()? { "" } else { ", with changes" };
     let mut versions = vec![

@@ -7,8 +7,11 @@ use zk_bench::Result;
 
 use crate::record;
 
+/// The directory of RESULTS.md.
+pub const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
 #[derive(Clone, Debug)]
-pub(super) enum Place {
+pub enum Place {
     /// Client and server on one CPU: each hand-over is a context switch, and the rate is the
     /// inverse of their CPU time. The results vary little.
     Pinned(usize),
@@ -18,7 +21,7 @@ pub(super) enum Place {
 
 impl Place {
     /// Returns a command that runs there.
-    pub(super) fn command(&self, program: &[String]) -> Command {
+    pub fn command(&self, program: &[String]) -> Command {
         let mut words = vec![];
         if let Self::Pinned(cpu) = self {
             words = vec!["taskset".to_owned(), "-c".to_owned(), cpu.to_string()];
@@ -30,7 +33,7 @@ impl Place {
     }
 
     /// Moves a running process, with all its threads.
-    pub(super) fn take(&self, pid: u32) -> Result<()> {
+    pub fn take(&self, pid: u32) -> Result<()> {
         if let Self::Pinned(cpu) = self {
             let taskset = Command::new("taskset")
                 .args(["-acp", &cpu.to_string(), &pid.to_string()])
@@ -45,11 +48,11 @@ impl Place {
 }
 
 /// The time, for the name of a directory.
-pub(super) fn time() -> Result<String> {
+pub fn time() -> Result<String> {
     say(&["date", "-u", "+%F-%H%M%S"])
 }
 
-pub(super) fn facts(place: &Place) -> Result<Vec<(String, String)>> {
+pub fn facts(place: &Place) -> Result<Vec<(String, String)>> {
     let cpu = fs::read_to_string("/proc/cpuinfo")?;
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let cpus = cpu.lines().filter(|line| line.starts_with("processor")).count();
@@ -80,7 +83,7 @@ fn scheduling() -> Result<String> {
 }
 
 /// Returns the output of a command, without its last newline. Empty if it fails.
-pub(super) fn say(command: &[&str]) -> Result<String> {
+pub fn say(command: &[&str]) -> Result<String> {
     let output = Command::new(command[0]).args(&command[1..]).stderr(Stdio::null()).output()?;
     Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
 }
