@@ -406,42 +406,42 @@ mod tests {
     }
 
     proptest! {
-            #[test]
-            fn what_is_written_is_read_again(
-                name: String,
-                id: String,
-                address: String,
-                port: Option<u16>,
-                ssl_port: Option<u16>,
-                registered_ms: i64,
-                kind in proptest::sample::select(&ServiceKind::ALL[..]),
-                enabled: bool,
-                note: String,
-            ) {
-                let mut payload = String::from("{\"@class\": ");
-                json::write_text(&note, &mut payload);
-                payload.push('}');
-                let instance = ServiceInstance {
-                    name,
-                    id,
-                    address,
-                    port,
-                    ssl_port,
-                    payload: Some(payload),
-                    registered_ms,
-                    kind,
-                    uri_spec: None,
-                    enabled,
-    registration: RegistrationZxid(None),
-                };
-                let text = instance.encode().expect("sound");
-                prop_assert_eq!(decode(text.as_bytes()), Some(instance));
-            }
-
-            #[test]
-            fn nothing_panics(data: Vec<u8>, text: String) {
-                let _ = decode(&data);
-                let _ = decode(text.as_bytes());
-            }
+        #[test]
+        fn what_is_written_is_read_again(
+            name: String,
+            id: String,
+            address: String,
+            port: Option<u16>,
+            ssl_port: Option<u16>,
+            registered_ms: i64,
+            kind in proptest::sample::select(&ServiceKind::ALL[..]),
+            enabled: bool,
+            note: String,
+        ) {
+            let mut payload = String::from("{\"@class\": ");
+            json::write_text(&note, &mut payload);
+            payload.push('}');
+            let instance = ServiceInstance {
+                name,
+                id,
+                address,
+                port,
+                ssl_port,
+                payload: Some(payload),
+                registered_ms,
+                kind,
+                uri_spec: None,
+                enabled,
+                registration: RegistrationZxid(None),
+            };
+            let text = instance.encode().expect("sound");
+            prop_assert_eq!(decode(text.as_bytes()), Some(instance));
         }
+
+        #[test]
+        fn nothing_panics(data: Vec<u8>, text: String) {
+            let _ = decode(&data);
+            let _ = decode(text.as_bytes());
+        }
+    }
 }
