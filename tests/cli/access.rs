@@ -1,6 +1,9 @@
 //! `acl`, `quota`, and logins.
 
-use zookeeper_blocking::Client;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use zookeeper_blocking::{Client, Version};
 
 use crate::support::certificates::certificates;
 use crate::support::proxy::{Pick, Proxy, Way};
@@ -115,23 +118,31 @@ fn whole_subtree_is_handed_to_another_user() {
     );
 }
 
-/// Shows `expected`, while another client creates `late` just before the first change of an ACL.
-fn shows_with_late_nodes(late: &'static [&str], expected: &str) {
+/// Shows `expected`. Between the list and the change of the `nth` node, another client creates the
+/// nodes of `late` anew. The order of the nodes is /a/jobs/1, /a/jobs, /a/waiting, /a.
+fn shows_with_late_nodes(nth: usize, late: &'static [&str], expected: &str) {
     let chroot = fresh_chroot();
     let other = Client::connect(&chroot.connect_string()).expect("serves");
     other.ensure_path("/a/jobs/1").expect("created");
     other.ensure_path("/a/waiting").expect("created");
     let proxy = Proxy::start(chroot.server().address());
-    proxy.before(Way::ToServer, Pick::Op(op::SET_ACL), 1, move || {
-        late.iter().for_each(|path| other.ensure_path(path).expect("still open"));
+    let (listed, is_listed) = mpsc::channel();
+    proxy.before(Way::ToClient, Pick::Op(op::GET_CHILDREN2), nth, move || _ = listed.send(()));
+    proxy.before(Way::ToServer, Pick::Op(op::SET_ACL), nth, move || {
+        is_listed.recv_timeout(Duration::from_secs(60)).expect("a list precedes the change");
+        for path in late {
+            _ = other.delete(path, Version::Any);
+            other.ensure_path(path).expect("still open");
+        }
     });
     Terminal::on(format!("{}{}", proxy.connect_string(), chroot.path())).shows(expected);
 }
 
 #[test]
 fn nodes_that_are_created_during_a_recursive_change_get_the_new_acl() {
-    const LATE: [&str; 3] = ["/a/late/child", "/a/jobs/late", "/a/waiting/late"];
+    const LATE: [&str; 4] = ["/a/late/child", "/a/jobs/late", "/a/jobs/1", "/a/waiting/late"];
     shows_with_late_nodes(
+        2,
         &LATE,
         "
         $ zkctl acl set -R /a world:anyone:ra
@@ -140,6 +151,7 @@ fn nodes_that_are_created_during_a_recursive_change_get_the_new_acl() {
         ",
     );
     shows_with_late_nodes(
+        2,
         &LATE,
         "
         $ zkctl acl add -R /a ip:127.0.0.1:r
@@ -150,14 +162,41 @@ fn nodes_that_are_created_during_a_recursive_change_get_the_new_acl() {
 }
 
 #[test]
-fn recursive_change_names_a_parent_whose_new_children_it_may_not_list() {
+fn late_nodes_are_handed_to_another_user_too() {
     shows_with_late_nodes(
-        &["/a/late", "/a/jobs/late"],
+        1,
+        &["/a/late/child", "/a/jobs/late"],
         "
         $ zkctl acl set -R /a world:anyone:a
-        zkctl: /a: children were created during the change, and keep their ACLs[..]
+        $ for node in /a /a/jobs /a/jobs/late /a/late /a/late/child; do zkctl acl get $node; done | uniq
+        world:anyone:a
+        ",
+    );
+}
+
+#[test]
+fn recursive_change_names_a_parent_whose_new_children_it_may_not_list() {
+    shows_with_late_nodes(
+        2,
+        &["/a/jobs/late"],
+        "
+        $ zkctl acl set -R /a world:anyone:a
+        zkctl: /a/jobs: children were created during the change, and keep their ACLs[..]
         [7]
-        $ for node in /a /a/jobs /a/jobs/1 /a/jobs/late /a/waiting; do zkctl acl get $node; done | uniq
+        $ for node in /a /a/jobs /a/jobs/1 /a/waiting; do zkctl acl get $node; done | uniq
+        world:anyone:a
+        ",
+    );
+}
+
+#[test]
+fn second_run_finishes_a_recursive_change_that_has_stopped() {
+    Terminal::new().shows(
+        "
+        $ zkctl set -c /t/b 1; zkctl set -c /t/c 1; zkctl acl set -R /t ip:127.0.0.1:cdrwa,world:anyone:a; zkctl acl set /t/b ip:127.0.0.1:ra
+        $ zkctl acl rm -R /t ip:127.0.0.1:r 2>/dev/null
+        [2]
+        $ zkctl acl add /t/b world:anyone:a; zkctl acl rm -R /t ip:127.0.0.1:r; zkctl acl get /t/c
         world:anyone:a
         ",
     );
