@@ -59,6 +59,7 @@ cases! {
         removed_watcher_is_not_told_of_an_event_that_was_due
         removal_fails_if_the_watcher_has_fired_beside_other_reads
         removal_fails_while_the_watcher_runs_beside_other_reads
+        removal_fails_after_the_event_beside_a_read_that_sets_nothing
         completions_without_a_request_keep_their_place
         close_does_not_report_the_deletion_of_its_nodes
         session_watcher_is_told_last;

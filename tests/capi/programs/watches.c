@@ -303,6 +303,33 @@ static void removal_fails_while_the_watcher_runs_beside_other_reads(void) {
     zookeeper_close(zh);
 }
 
+static void keep_waiting_longer(int rc, const struct Stat *stat, const void *data) {
+    (void)rc, (void)stat, (void)data;
+    may_go_on = 2;
+    check(reaches(&may_go_on, 3), "kept for ever");
+}
+static void ignore_data(int rc, const char *value, int len, const struct Stat *stat, const void *data) {
+    (void)rc, (void)value, (void)len, (void)stat, (void)data;
+}
+
+static void removal_fails_after_the_event_beside_a_read_that_sets_nothing(void) {
+    zhandle_t *zh = open_handle();
+    struct heard heard = {0};
+    create(zh, "/deleted", "");
+    check_rc(zoo_wexists(zh, "/deleted", hear, &heard, NULL), ZOK, "wexists");
+    check_rc(zoo_aexists(zh, "/", 0, keep_waiting, NULL), ZOK, "aexists");
+    check_rc(zoo_delete(zh, "/deleted", -1), ZOK, "delete");
+    check_rc(zoo_aexists(zh, "/", 0, keep_waiting_longer, NULL), ZOK, "aexists");
+    check_rc(zoo_awget(zh, "/deleted", hear, &heard, ignore_data, NULL), ZOK, "awget");
+    may_go_on = 1;
+    check(reaches(&may_go_on, 2), "no completion");
+    int rc = zoo_remove_watches(zh, "/deleted", ZWATCHTYPE_DATA, hear, &heard, 1);
+    may_go_on = 3;
+    settle(zh);
+    check(rc == ZNOWATCHER && heard.events == 1, "rc %d, %d events", rc, heard.events);
+    zookeeper_close(zh);
+}
+
 static volatile int in_order, out_of_order;
 static void count_turn(int rc, const void *turn) {
     if (rc == ZOK && (long)turn == in_order + out_of_order) in_order++;
@@ -372,6 +399,7 @@ static const struct named cases[] = {
     CASE(removed_watcher_is_not_told_of_an_event_that_was_due),
     CASE(removal_fails_if_the_watcher_has_fired_beside_other_reads),
     CASE(removal_fails_while_the_watcher_runs_beside_other_reads),
+    CASE(removal_fails_after_the_event_beside_a_read_that_sets_nothing),
     CASE(completions_without_a_request_keep_their_place),
     CASE(close_does_not_report_the_deletion_of_its_nodes),
     CASE(session_watcher_is_told_last),
