@@ -26,10 +26,10 @@ pub(crate) fn check_len(len: usize, max_len: usize) -> Result<()> {
         return Ok(());
     }
     let why = format!(
-        "the servers would not start again: they replace each `auth` entry of an ACL by this \
-         client's identities, which gives a record of {len} bytes in their log, and they read at \
-         most {max_len}. Create fewer nodes in one transaction. If the servers' jute.maxbuffer is \
-         larger than the default, set the client's `max_request` to it"
+        "nothing was sent: the servers replace each `creator_all` (`auth::`) by this client's \
+         identities, which would give a record of {len} bytes in their log. They cannot restart \
+         after a record of more than {max_len} bytes, so create fewer nodes in one call. Raise the \
+         client's `max_request` only together with the servers' jute.maxbuffer"
     );
     Err(Error::invalid("commit", "", why))
 }

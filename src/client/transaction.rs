@@ -60,7 +60,8 @@ use crate::proto::stat::Stat;
 ///   `jute.maxbuffer` plus 1 KiB.
 ///
 /// In those cases, create at most about 1,000 such nodes in one transaction. Or list the identities
-/// in the ACL, so that they count in the request.
+/// in the ACL, so that they count in the request. The check is the same for ClickHouse Keeper, whose
+/// limit was not tested; a higher `max_request` lifts it there too.
 #[derive(Clone, Debug, Default)]
 #[must_use = "a transaction does nothing until it is committed"]
 #[doc(alias("multi", "zoo_multi", "TransactionRequest", "CuratorTransaction"))]

@@ -139,7 +139,7 @@ impl Queue {
     ///
     /// # Errors
     /// See [`put`](Self::put). The items must fit into [one transaction](crate::Transaction#limits),
-    /// and must not be more than a bounded queue holds.
+    /// which holds about 10,000 short items, and must not be more than a bounded queue holds.
     pub fn put_many<I: Into<Item>>(
         &self,
         items: impl IntoIterator<Item = I>,

@@ -33,7 +33,7 @@ pub(crate) struct CopyArgs {
     pub(super) dry_run: bool,
 
     /// Print no summary, and nothing about ephemeral or excluded nodes that are left out as
-    /// expected. Warnings and errors are still printed
+    /// expected. Errors and warnings, such as for a pattern that matches no node, are still printed
     #[arg(short, long)]
     pub(super) quiet: bool,
 
