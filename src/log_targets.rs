@@ -7,5 +7,5 @@ pub(crate) const OUTAGE: &str = "zookeeper_blocking::io::outage";
 pub(crate) const ADVICE: &str = "zookeeper_blocking::io::advice";
 
 /// Certificates were read again, or could not be used.
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub(crate) const CERTIFICATES: &str = "zookeeper_blocking::io::security::tls::source";

@@ -30,7 +30,7 @@ mod handle;
 pub(crate) mod health;
 pub(crate) mod hold_report;
 pub(crate) mod identities;
-#[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+#[cfg(all(feature = "tls-no-provider", feature = "sasl", feature = "gssapi"))]
 mod java_config;
 mod log_record;
 pub mod op;

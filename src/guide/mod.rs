@@ -7,7 +7,12 @@
 #![doc = include_str!("README.md")]
 // rustdoc also resolves the definitions that a page does not use, and some need features.
 #![cfg_attr(
-    not(all(feature = "testing", feature = "tls", feature = "sasl", feature = "gssapi")),
+    not(all(
+        feature = "testing",
+        feature = "tls-no-provider",
+        feature = "sasl",
+        feature = "gssapi"
+    )),
     allow(rustdoc::broken_intra_doc_links)
 )]
 
@@ -54,9 +59,9 @@ page!(watches, "watches.md", if feature = "testing");
 page!(why, "why.md");
 
 // These pages link items that exist only with features.
-#[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+#[cfg(all(feature = "tls-no-provider", feature = "sasl", feature = "gssapi"))]
 page!(security, "security.md");
-#[cfg(not(all(feature = "tls", feature = "sasl", feature = "gssapi")))]
+#[cfg(not(all(feature = "tls-no-provider", feature = "sasl", feature = "gssapi")))]
 /// Security. Enable the features `tls`, `sasl` and `gssapi`, or open `src/guide/security.md`.
 pub mod security {}
 #[cfg(feature = "testing")]

@@ -10,24 +10,24 @@
 pub(crate) mod gssapi;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 pub(crate) mod sasl;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub(crate) mod tls;
 
 use std::cell::Cell;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use std::sync::Arc;
 use std::time::Instant;
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use rustls::client::{ClientConnection, UnbufferedClientConnection};
 
 use crate::error::ConnectError;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::security::sasl::Sasl;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use crate::security::tls::source::Source;
 use crate::session::hosts::Host;
 use crate::session::sasl::Mechanism;
@@ -35,7 +35,7 @@ use crate::session::sasl::Mechanism;
 /// The client's TLS and SASL settings. Without those features, this is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<Arc<Source>>,
     #[cfg(any(feature = "sasl", feature = "gssapi"))]
     pub(crate) sasl: Option<Sasl>,
@@ -44,7 +44,7 @@ pub(crate) struct Security {
 /// The TLS session and the SASL mechanism for one connection.
 #[derive(Default)]
 pub(crate) struct Prepared {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub(crate) tls: Option<UnbufferedClientConnection>,
     pub(crate) mechanism: Option<Box<dyn Mechanism>>,
 }
@@ -53,15 +53,15 @@ impl Security {
     /// Returns the settings that a connect string's scheme implies: `zks://` means TLS with all
     /// defaults.
     pub(crate) fn of_scheme(is_secure: bool) -> Result<Self, String> {
-        #[cfg_attr(not(feature = "tls"), allow(unused_mut))]
+        #[cfg_attr(not(feature = "tls-no-provider"), allow(unused_mut))]
         let mut security = Self::default();
         if is_secure {
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             {
                 security.tls = Some(Arc::new(Source::new(tls::settings::Tls::new())?));
             }
-            #[cfg(not(feature = "tls"))]
-            return Err("zks:// needs the feature `tls`".into());
+            #[cfg(not(feature = "tls-no-provider"))]
+            return Err("zks:// needs the feature `tls` or `tls-no-provider`".into());
         }
         Ok(security)
     }
@@ -74,7 +74,7 @@ impl Security {
 
     /// Whether the connections are encrypted.
     pub(crate) fn is_tls(&self) -> bool {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if self.tls.is_some() {
             return true;
         }
@@ -83,7 +83,7 @@ impl Security {
 
     /// Whether [`prepare`](Self::prepare) may take long.
     pub(crate) fn may_block(&self) -> bool {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if self.tls.as_ref().is_some_and(|tls| tls.has_files()) {
             return true;
         }
@@ -105,12 +105,12 @@ impl Security {
     }
 
     #[cfg_attr(
-        not(any(feature = "tls", feature = "sasl", feature = "gssapi")),
+        not(any(feature = "tls-no-provider", feature = "sasl", feature = "gssapi")),
         allow(unused_variables)
     )]
     pub(crate) fn prepare(&self, host: &Host) -> Result<Prepared, ConnectError> {
         Ok(Prepared {
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: match &self.tls {
                 Some(tls) => Some(tls.session(host, UnbufferedClientConnection::new)?),
                 None => None,
@@ -125,13 +125,13 @@ impl Security {
 
 impl Security {
     /// Returns the byte stream of a blocking socket, for requests outside the session.
-    #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
+    #[cfg_attr(not(feature = "tls-no-provider"), allow(unused_variables))]
     pub(crate) fn stream<'a>(
         &self,
         host: &Host,
         socket: DeadlineSocket<'a>,
     ) -> io::Result<Box<dyn ReadWrite + 'a>> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             let session = tls.session(host, ClientConnection::new);
             let session = session.map_err(|reason| io::Error::other(reason.why))?;

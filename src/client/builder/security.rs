@@ -8,7 +8,7 @@ use crate::logging::Label;
 use crate::security::Security;
 #[cfg(any(feature = "sasl", feature = "gssapi"))]
 use crate::security::sasl::Sasl;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use crate::security::tls::{settings::Tls, source::Source};
 
 impl ClientBuilder {
@@ -22,18 +22,18 @@ impl ClientBuilder {
             identities.add(format!("sasl:{}", sasl.user()));
             identities.count("sasl", b"", sasl.min_id_len());
         }
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if self.tls.as_ref().is_some_and(Tls::has_identity) {
             identities.add("x509".into());
         }
     }
 
-    #[cfg(all(feature = "tls", feature = "sasl", feature = "gssapi"))]
+    #[cfg(all(feature = "tls-no-provider", feature = "sasl", feature = "gssapi"))]
     pub(in crate::client) fn has_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    #[cfg(all(test, feature = "tls", feature = "sasl", feature = "gssapi"))]
+    #[cfg(all(test, feature = "tls-no-provider", feature = "sasl", feature = "gssapi"))]
     pub(crate) fn security_settings(self) -> (Option<Tls>, Option<Sasl>) {
         (self.tls, self.sasl)
     }
@@ -44,7 +44,7 @@ impl ClientBuilder {
     }
 
     /// Checks the SASL and TLS settings, and reads the files that they name.
-    #[cfg_attr(not(feature = "tls"), allow(unused_variables))]
+    #[cfg_attr(not(feature = "tls-no-provider"), allow(unused_variables))]
     pub(in crate::client) fn security(
         &self,
         is_secure: bool,
@@ -54,7 +54,7 @@ impl ClientBuilder {
         if let Some(sasl) = &self.sasl {
             sasl.check()?;
         }
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let security = match &self.tls {
             Some(tls) => {
                 let source = Source::of_client(tls.clone(), label.clone())?;
@@ -66,7 +66,7 @@ impl ClientBuilder {
             }
             None => Security::of_scheme(is_secure)?,
         };
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         let security = Security::of_scheme(is_secure)?;
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
         let security = security.with_sasl(self.sasl.as_ref().map(Sasl::for_client));

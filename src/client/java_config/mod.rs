@@ -27,8 +27,9 @@ impl ClientBuilder {
     /// Uses the TLS and SASL settings of a Java client. They come from its properties file (the one
     /// for `ZKClientConfig`, or for `-client-configuration` of `zkCli.sh`) and from its JAAS file
     /// (`java.security.auth.login.config`). If Java gets the properties as `-D` options, copy them
-    /// into a file, one per line and without the `-D`. Requires the features `tls`, `sasl` and
-    /// `gssapi`, and `keystore` for PKCS12 and JKS stores and for encrypted keys.
+    /// into a file, one per line and without the `-D`. Requires the features `tls` (or
+    /// `tls-no-provider`), `sasl` and `gssapi`, and `keystore` for PKCS12 and JKS stores and for
+    /// encrypted keys.
     ///
     /// ```no_run
     /// use zookeeper_blocking::Client;

@@ -9,7 +9,7 @@ use mio::{Interest, Registry, Token};
 
 use crate::error::ConnectError;
 use crate::security::Prepared;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use crate::security::tls;
 
 /// A non-blocking byte stream. Its descriptor is closed on `exec`, as all descriptors of std and
@@ -17,7 +17,7 @@ use crate::security::tls;
 #[derive(Debug)]
 pub(crate) enum Transport {
     Plain(TcpStream),
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Tls(Box<tls::stream::Stream>),
 }
 
@@ -27,7 +27,10 @@ pub(crate) enum DialProgress {
     /// The server's machine has not accepted the connection yet.
     Dialing,
     /// The connection is accepted, and the TLS handshake is under way.
-    #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "only TLS has a handshake"))]
+    #[cfg_attr(
+        not(feature = "tls-no-provider"),
+        expect(dead_code, reason = "only TLS has a handshake")
+    )]
     Handshaking,
     /// The stream can be read and written.
     Ready,
@@ -35,7 +38,10 @@ pub(crate) enum DialProgress {
 
 impl Transport {
     /// Starts to connect. Call [`advance`](Self::advance) with each event of the socket.
-    #[cfg_attr(not(feature = "tls"), allow(unused_variables, clippy::needless_pass_by_ref_mut))]
+    #[cfg_attr(
+        not(feature = "tls-no-provider"),
+        allow(unused_variables, clippy::needless_pass_by_ref_mut)
+    )]
     pub(crate) fn dial(
         address: SocketAddr,
         prepared: &mut Prepared,
@@ -44,7 +50,7 @@ impl Transport {
     ) -> io::Result<Self> {
         let mut socket = TcpStream::connect(address)?;
         socket.register(registry, token, Interest::READABLE | Interest::WRITABLE)?;
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(session) = prepared.tls.take() {
             return Ok(Self::Tls(Box::new(tls::stream::Stream::new(socket, session))));
         }
@@ -55,7 +61,7 @@ impl Transport {
     pub(crate) fn advance(&mut self) -> io::Result<DialProgress> {
         match self {
             Self::Plain(socket) if is_connected(socket)? => Ok(DialProgress::Ready),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => advance_tls(stream).map_err(tls::failure::in_handshake),
             Self::Plain(_) => Ok(DialProgress::Dialing),
         }
@@ -65,7 +71,7 @@ impl Transport {
     pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(socket) => socket.read(into),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.read(into),
         }
     }
@@ -76,7 +82,7 @@ impl Transport {
     pub(crate) fn write(&mut self, bytes: &[u8], taken: &mut usize) -> io::Result<()> {
         match self {
             Self::Plain(socket) => *taken += socket.write(bytes)?,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.write(bytes, taken)?,
         }
         Ok(())
@@ -87,7 +93,7 @@ impl Transport {
     pub(crate) fn has_unflushed(&self) -> bool {
         match self {
             Self::Plain(_) => false,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.has_unflushed(),
         }
     }
@@ -96,7 +102,7 @@ impl Transport {
     pub(crate) fn is_at_key_limit(&self) -> bool {
         match self {
             Self::Plain(_) => false,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.is_at_key_limit(),
         }
     }
@@ -105,7 +111,7 @@ impl Transport {
     pub(crate) fn peer(&self) -> Option<SocketAddr> {
         match self {
             Self::Plain(socket) => socket.peer_addr().ok(),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.socket().peer_addr().ok(),
         }
     }
@@ -115,7 +121,7 @@ impl Transport {
     }
 }
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 fn advance_tls(stream: &mut tls::stream::Stream) -> io::Result<DialProgress> {
     if !is_connected(stream.socket())? {
         return Ok(DialProgress::Dialing);
@@ -147,7 +153,7 @@ fn is_connected(socket: &TcpStream) -> io::Result<bool> {
 
 /// Returns why a stream has failed.
 pub(crate) fn reason(error: &io::Error) -> ConnectError {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     if let Some(reason) = tls::failure::reason(error) {
         return reason;
     }

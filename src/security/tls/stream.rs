@@ -333,5 +333,6 @@ const MAX_RECORD_LEN: usize = 18 * 1024;
 /// The number of bytes that are encrypted for one write to the socket.
 const WRITE_CHUNK_LEN: usize = 64 * 1024;
 
+#[cfg(feature = "tls")]
 #[cfg(test)]
 pub(crate) mod tests;

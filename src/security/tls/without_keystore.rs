@@ -56,6 +56,7 @@ fn refusal(format: StoreFormat) -> String {
     format!("this is a {format} store, which needs the feature `keystore`")
 }
 
+#[cfg(feature = "tls")]
 #[cfg(test)]
 mod tests {
     use crate::security::tls::settings::{Tls, Verify};

@@ -35,7 +35,7 @@ pub(super) fn connected() -> (Fixture, TcpStream) {
 fn socket(fixture: &Fixture) -> &mio::net::TcpStream {
     match &fixture.io.connection.as_ref().unwrap().transport {
         Transport::Plain(socket) => socket,
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         Transport::Tls(stream) => stream.socket(),
     }
 }
