@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS12;
 use rustls::{
-    CipherSuiteCommon, ClientConfig, RootCertStore, ServerConfig, ServerConnection, StreamOwned,
-    SupportedCipherSuite, Tls12CipherSuite,
+    CipherSuiteCommon, ClientConfig, HandshakeKind, RootCertStore, ServerConfig, ServerConnection,
+    StreamOwned, SupportedCipherSuite, Tls12CipherSuite,
 };
 use zookeeper_blocking::SessionState::{Connected, Disconnected};
 use zookeeper_blocking::{Client, ClientBuilder, Error, Tls, TlsVersion, Version, op as ops};
@@ -473,4 +474,36 @@ fn handshake_that_takes_a_server_long_is_not_begun_again() {
     client.exists("/").ok();
     client.close().expect("answered");
     server.join().expect("one connection");
+}
+
+/// A resumed session keeps its client certificate, even after that has expired.
+#[test]
+#[ignore = "needs openssl; use scripts/test"]
+fn only_a_client_without_a_certificate_resumes_sessions() {
+    let own = &certificates().client;
+    let of_caller = {
+        let mut config = short_lived_keys(1 << 20);
+        let chain = vec![CertificateDer::from_pem_file(&own.certificate).expect("a certificate")];
+        let key = PrivateKeyDer::from_pem_file(&own.key).expect("a key");
+        let key = CertifiedKey::from_der(chain, key, config.crypto_provider()).expect("a pair");
+        config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
+        Tls::from_rustls(config)
+    };
+    let mut cases = vec![(of_caller, false)];
+    for version in [TlsVersion::V1_2, TlsVersion::V1_3] {
+        let tls = tls().versions(&[version]);
+        cases.push((tls.clone().identity_files(&own.certificate, &own.key), false));
+        cases.push((tls, true));
+    }
+    for (tls, resumes) in cases {
+        let (report, kinds) = channel();
+        let (at, server) = serve(2, move |_, peer| {
+            peer.handshake();
+            report.send(peer.stream.conn.handshake_kind()).expect("the test waits");
+        });
+        let _client = hurried(&at).tls(tls.clone()).start().expect("starts");
+        server.join().expect("two connections");
+        let is_resumed = kinds.iter().last() == Some(Some(HandshakeKind::Resumed));
+        assert_eq!(is_resumed, resumes, "{tls:?}");
+    }
 }

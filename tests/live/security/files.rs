@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use zookeeper_blocking::{Client, StateEvents, Tls};
 
@@ -18,7 +17,7 @@ use crate::support::server::{Options, Server, temporary_directory};
 /// A client with files of its own, which it reads again after each cut.
 struct Renewing {
     home: PathBuf,
-    server: Server,
+    _server: Server,
     proxy: Proxy,
     client: Client,
     states: StateEvents,
@@ -29,15 +28,14 @@ impl Renewing {
     fn start(place: impl Fn(&Path, &Identity)) -> Self {
         let home = temporary_directory();
         place(&home, &certificates().client);
-        // With such a session, no heartbeat adds to the bytes that the proxy counts.
-        let server = Server::with(&Options::new().mtls().config("maxSessionTimeout=3600000"));
+        let server = Server::with(&Options::new().mtls());
         let proxy = Proxy::start(server.address());
         let tls = Tls::new().ca_file(&certificates().ca);
         let tls = tls.identity_files(home.join("client.crt"), home.join("client.key"));
-        let builder = at_port(proxy.address().port()).session_timeout(Duration::from_secs(3600));
+        let builder = at_port(proxy.address().port());
         let client = builder.tls(tls).connect().expect("a good certificate");
         let states = client.subscribe().expect("open");
-        let new = Self { home, server, proxy, client, states };
+        let new = Self { home, _server: server, proxy, client, states };
         assert_eq!(identities(&new.client), ["x509:CN=client"]);
         new
     }
@@ -107,13 +105,7 @@ fn files_are_replaced_together_by_a_link() {
 #[ignore = "needs Apache's server; use scripts/test"]
 fn old_identity_does_not_live_on_in_resumed_sessions() {
     let renewing = Renewing::start(copy);
-    let bytes = || renewing.proxy.counts().to_client.bytes;
-    let full = bytes();
-    renewing.proxy.reset_counts();
     assert_eq!(renewing.identity_after_cut(), "x509:CN=client");
-    // Without the server's certificate, which has more than 500 bytes. Servers of 3.9 resume none.
-    let is_resumed = bytes() + 500 < full;
-    assert!(is_resumed || renewing.server.version() >= (3, 9), "{} of {full} bytes", bytes());
     copy(&renewing.home, &certificates().client_renewed);
     assert_eq!(renewing.identity_after_cut(), "x509:CN=renewed");
     assert_eq!(renewing.identity_after_cut(), "x509:CN=renewed");
