@@ -87,8 +87,13 @@ impl Security {
         if self.tls.as_ref().is_some_and(|tls| tls.has_files()) {
             return true;
         }
+        self.is_kerberos()
+    }
+
+    /// Whether the client logs in with Kerberos.
+    pub(crate) fn is_kerberos(&self) -> bool {
         #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        if self.sasl.as_ref().is_some_and(Sasl::may_block) {
+        if self.sasl.as_ref().is_some_and(Sasl::is_kerberos) {
             return true;
         }
         false

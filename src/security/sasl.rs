@@ -100,8 +100,8 @@ impl Sasl {
         }
     }
 
-    /// Whether [`start`](Self::start) may take long.
-    pub(crate) fn may_block(&self) -> bool {
+    /// Whether the mechanism is Kerberos. If so, [`start`](Self::start) may take long.
+    pub(crate) fn is_kerberos(&self) -> bool {
         match &self.0 {
             #[cfg(feature = "sasl")]
             SaslKind::Digest { .. } => false,

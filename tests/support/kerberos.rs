@@ -121,6 +121,11 @@ impl Kdc {
         fs::rename(new, keytab).expect("our own directory");
     }
 
+    /// How many tickets for services the KDC was asked for since its start.
+    pub(crate) fn service_tickets(&self) -> usize {
+        self.log().matches("TGS_REQ").count()
+    }
+
     /// From now on connections to the KDC are accepted, and no request is answered.
     pub(crate) fn pause(&self) {
         process::pause(self.pid());

@@ -1,5 +1,7 @@
 //! A ticket cache in memory.
 
+use std::time::Instant;
+
 use crate::random;
 use crate::security::gssapi::library::Api;
 
@@ -8,6 +10,7 @@ use crate::security::gssapi::library::Api;
 pub(super) struct TicketCache {
     pub(super) api: &'static Api,
     pub(super) name: String,
+    pub(super) created: Instant,
     creator_pid: u32,
 }
 
@@ -16,6 +19,7 @@ impl TicketCache {
         Self {
             api,
             name: format!("MEMORY:zookeeper-{:016x}", random::bits()),
+            created: Instant::now(),
             creator_pid: std::process::id(),
         }
     }

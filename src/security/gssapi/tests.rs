@@ -1,8 +1,10 @@
 //! The exchange with servers that misbehave. The live tests have a real library, KDC and server.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use super::Kerberos;
+use super::cache::TicketCache;
 use super::exchange::{ExchangeStage, GssApi};
 use super::known_server::KnownServer;
 use super::library::scripted::{self, NEXT_RESULT, ScriptedResult, UNRELEASED};
@@ -123,12 +125,48 @@ fn principal_is_resolved_again_only_after_a_rejection_or_if_it_is_unknown() {
         is_resolved
     };
     assert_eq!([is_resolved(), is_resolved()], [true, false]);
-    known.note_rejected(Some("cache"));
-    assert!(
-        is_resolved()
-            && known.has_rejected_ticket_from("cache")
-            && !known.has_rejected_ticket_from("next")
-    );
+    known.note_rejected(None, Instant::now());
+    assert!(is_resolved());
     known.forget_principal();
     assert!(is_resolved());
+}
+
+#[test]
+fn rejected_tickets_are_replaced_with_a_backoff_that_all_servers_share() {
+    let start = Instant::now();
+    let at = |second| start + Duration::from_secs(second);
+    let fetch = |second| {
+        let mut cache = TicketCache::new(scripted::api());
+        cache.created = at(second);
+        cache
+    };
+    let servers = [(); 3].map(|()| KnownServer::default());
+    let mut cache = fetch(0);
+    for server in &servers {
+        server.note_rejected(Some(&cache.name), at(1));
+    }
+    let mut fetched = Vec::new();
+    for second in 1..300 {
+        for server in &servers {
+            if server.needs_new_ticket(&cache, at(second)) {
+                cache = fetch(second);
+                fetched.push(second - 1);
+            }
+            server.note_rejected(Some(&cache.name), at(second));
+        }
+    }
+    assert_eq!(fetched, [0, 5, 10, 20, 40, 80, 140, 200, 260]);
+
+    let [server, ..] = &servers;
+    server.note_accepted();
+    assert!(!server.needs_new_ticket(&cache, at(1000)), "the same ticket works now");
+    server.note_rejected(Some(&cache.name), at(301));
+    assert!(server.needs_new_ticket(&cache, at(301)), "a success resets the backoff");
+}
+
+#[test]
+fn error_asks_for_kinit_only_without_a_keytab() {
+    let why = |cache| GssApi { cache, ..started() }.answer(Err(Code::AuthFailed)).unwrap_err().why;
+    assert!(why(None).contains("run `kinit` again"));
+    assert!(!why(Some(Arc::new(TicketCache::new(scripted::api())))).contains("kinit"));
 }

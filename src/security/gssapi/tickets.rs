@@ -132,7 +132,7 @@ impl Tickets {
     fn fetch_without_keytab(&self, host: &Host) -> Option<Result<GssApi, ConnectError>> {
         let cache = self.cache.lock().clone();
         let cache =
-            cache.filter(|cache| !self.server(host).has_rejected_ticket_from(&cache.name))?;
+            cache.filter(|cache| !self.server(host).needs_new_ticket(cache, Instant::now()))?;
         match self.fetch_into(&cache, host, NO_KEYTAB.into()) {
             Err(error)
                 if !matches!(

@@ -13,6 +13,7 @@ use crate::support::server::Node;
 mod certificates_refused;
 mod files;
 mod kerberos;
+mod kerberos_recovery;
 mod key_stores;
 mod logins;
 mod many;
