@@ -145,11 +145,21 @@ impl HostFailures {
 
     /// Returns the hosts that have failed, and the hosts in `running` that have not failed yet,
     /// each with its reason.
+    ///
+    /// `stalled` are the hosts whose attempt is overdue before it has reached the server. What such
+    /// an attempt waits for replaces a temporary failure, which is no longer the obstacle.
     pub(super) fn list<'a>(
         &self,
         running: impl Iterator<Item = (&'a Host, &'a str)>,
+        stalled: &[(&Host, &str)],
     ) -> Vec<FailedHost> {
         let mut tried = self.last_failures.clone();
+        for (host, ConnectError { failure, why }) in &mut tried {
+            if let Some(&(_, state)) = stalled.iter().find(|(stalled, _)| *stalled == host) {
+                *why =
+                    if failure.is_transient() { state.into() } else { format!("{why}; {state}") };
+            }
+        }
         for (host, why) in running {
             if !tried.iter().any(|(known, _)| known == host) {
                 tried.push((host.clone(), why.into()));
@@ -208,13 +218,27 @@ mod tests {
     fn refusal_is_not_hidden_by_a_dead_address_in_the_same_round() {
         let hosts = hosts("zk");
         let mut failures = HostFailures::new(&hosts);
-        let why = |failures: &HostFailures| failures.list([].into_iter()).remove(0).why;
+        let why = |failures: &HostFailures| failures.list([].into_iter(), &[]).remove(0).why;
         failures.note(&hosts[0], ConnectError::new(ConnectFailure::Credentials, "rejected"), false);
         failures.note(&hosts[0], "down".into(), true);
         assert_eq!(why(&failures), "rejected");
         failures.begin_round();
         failures.note(&hosts[0], "down".into(), true);
         assert_eq!(why(&failures), "down");
+    }
+
+    #[test]
+    fn stalled_attempt_replaces_a_temporary_failure_and_follows_a_permanent_one() {
+        let hosts = hosts("zk");
+        let mut failures = HostFailures::new(&hosts);
+        for (failure, expected) in [
+            (ConnectFailure::Unreachable, "no KDC"),
+            (ConnectFailure::Credentials, "earlier; no KDC"),
+        ] {
+            failures.note(&hosts[0], ConnectError::new(failure, "earlier"), true);
+            let tried = failures.list([].into_iter(), &[(&hosts[0], "no KDC")]);
+            assert_eq!((tried[0].failure, &*tried[0].why), (failure, expected));
+        }
     }
 
     #[test]
