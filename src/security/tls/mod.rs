@@ -13,6 +13,7 @@
 
 pub(crate) mod contents;
 pub(crate) mod custom_verifiers;
+mod elements;
 pub(crate) mod failure;
 pub(crate) mod fingerprint;
 #[cfg_attr(not(feature = "keystore"), path = "without_keystore.rs")]

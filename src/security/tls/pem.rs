@@ -4,6 +4,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use zeroize::Zeroizing;
 
+use crate::security::tls::elements::{Element, split_element};
 use crate::security::tls::keystore;
 use crate::security::tls::settings::KeySelector;
 use crate::text::{self, Latin1, TextError};
@@ -149,7 +150,7 @@ fn decode_section<T: PemObject>(
         <(SectionKind, Vec<u8>)>::from_pem_slice(section.as_bytes()).map_err(|_| DAMAGED)?;
     if variety == "TRUSTED " {
         // OpenSSL appends the purposes for which it trusts the certificate.
-        let (_, _, purposes) = split_der_element(&der).ok_or(DAMAGED)?;
+        let (_, purposes) = split_element(&der).ok_or(DAMAGED)?;
         if kind == PemKind::Authority && !is_for_servers(purposes).ok_or(DAMAGED)? {
             return Ok(None);
         }
@@ -166,9 +167,9 @@ fn is_for_servers(purposes: &[u8]) -> Option<bool> {
     /// The DER of `serverAuth` and of `anyExtendedKeyUsage`.
     const SERVERS: [&[u8]; 2] =
         [b"\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01", b"\x06\x04\x55\x1d\x25\0"];
-    let mut rest = if purposes.is_empty() { purposes } else { split_der_element(purposes)?.1 };
+    let mut rest = if purposes.is_empty() { purposes } else { split_element(purposes)?.0.content };
     while !rest.is_empty() {
-        let (tag, list, after) = split_der_element(rest)?;
+        let (Element { tag, content: list }, after) = split_element(rest)?;
         let has_servers = SERVERS.iter().any(|id| list.windows(id.len()).any(|found| found == *id));
         if matches!((tag, has_servers), (TRUSTED, false) | (REJECTED, true)) {
             return Some(false);
@@ -176,19 +177,4 @@ fn is_for_servers(purposes: &[u8]) -> Option<bool> {
         rest = after;
     }
     Some(true)
-}
-
-/// Returns the tag of the first DER element, its content, and the bytes after it.
-fn split_der_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&[tag, first], rest) = der.split_first_chunk()?;
-    let (len, rest) = match first.checked_sub(0x80) {
-        None => (first.into(), rest),
-        Some(count @ 1..=3) => {
-            let (digits, rest) = rest.split_at_checked(count.into())?;
-            (digits.iter().fold(0, |len, &digit| (len << 8) | usize::from(digit)), rest)
-        }
-        Some(_) => return None,
-    };
-    let (content, rest) = rest.split_at_checked(len)?;
-    Some((tag, content, rest))
 }
