@@ -45,6 +45,8 @@ mod system_calls;
 mod tls;
 #[cfg(feature = "tls")]
 mod tls_certificates;
+#[cfg(feature = "tls")]
+mod tls_revocation;
 #[cfg(feature = "keystore")]
 mod tls_stores;
 mod watching;

@@ -14,7 +14,7 @@ use crate::support::server::temporary_directory;
 use crate::tls::{Peer, config_with, short_lived_keys, tls};
 
 /// Connects to a server with this certificate. Returns why the client has refused it, if it has.
-fn refusal(server: &Identity, tls: Tls) -> Option<String> {
+pub(crate) fn refusal(server: &Identity, tls: Tls) -> Option<String> {
     refusal_with(server, |builder| builder.tls(tls))
 }
 

@@ -117,7 +117,8 @@ impl Identity {
         String::from_utf8(output.stdout).expect("text")
     }
 
-    fn at(home: &Path, name: &str) -> Self {
+    /// The files `NAME.crt`, `NAME.key` and `NAME.pem` in a directory.
+    pub(crate) fn at(home: &Path, name: &str) -> Self {
         let file = |ending| home.join(format!("{name}.{ending}"));
         Self { certificate: file("crt"), key: file("key"), both: file("pem") }
     }

@@ -34,8 +34,9 @@ impl Contents {
         Ok(Self { name: name.to_owned(), bytes })
     }
 
-    pub(super) fn pem(&self) -> Result<Pem, String> {
-        Pem::of_bytes(&self.bytes, &self.name)
+    /// Decodes the bytes as PEM. `kind` chooses the advice for a file in DER.
+    pub(super) fn pem(&self, kind: PemKind) -> Result<Pem, String> {
+        Pem::of_bytes(&self.bytes, &self.name, kind)
     }
 
     /// Returns the trusted certificates, at least one.
@@ -43,7 +44,9 @@ impl Contents {
         &self,
         settings: &Tls,
     ) -> Result<Vec<CertificateDer<'static>>, String> {
-        let Some(format) = self.format()? else { return self.pem()?.all(PemKind::Authority) };
+        let Some(format) = self.format()? else {
+            return self.pem(PemKind::Authority)?.all(PemKind::Authority);
+        };
         TlsPassword::read(settings.ca_password.as_ref())
             .and_then(|password| {
                 keystore::authorities(
@@ -74,7 +77,7 @@ impl Contents {
                 Err(format!("{name}: an alias is given, but the file is no store"))
             }
             None => {
-                let pem = self.pem()?;
+                let pem = self.pem(PemKind::Certificate)?;
                 let other = key_file.map(|file| Self::open(file)?.key_pem()).transpose()?;
                 let chain = pem.all(PemKind::Certificate)?;
                 let key = other.as_ref().unwrap_or(&pem).private_key(key_selector)?;
@@ -86,7 +89,7 @@ impl Contents {
     fn key_pem(&self) -> Result<Pem, String> {
         match self.format()? {
             Some(_) => Err(format!("{}: {STORE_FOR_BOTH_ERROR}", self.name)),
-            None => self.pem(),
+            None => self.pem(PemKind::PrivateKey),
         }
     }
 

@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{
-    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
-};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::hash::HashAlgorithm;
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -19,11 +17,12 @@ use rustls::{
 use crate::security::tls::fingerprint::Fingerprint;
 use crate::security::tls::keystore::has_common_name;
 use crate::security::tls::purpose;
+use crate::security::tls::revocation::ChainVerifier;
 
 /// Accepts what rustls accepts with the trusted CAs, and the exceptions that its fields describe.
 #[derive(Debug)]
 pub(super) struct Trusted {
-    pub(super) rustls: Arc<WebPkiServerVerifier>,
+    pub(super) chain: ChainVerifier,
     /// The certificates that the caller has passed as CAs. A server may present one of them, even
     /// if it is marked as a CA or its issuer is unknown. Its key could sign a server's certificate
     /// anyway.
@@ -49,23 +48,26 @@ impl ServerCertVerifier for Trusted {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let checked = if self.given.iter().any(|given| given == certificate) {
-            verify_given(certificate, name, now)
-        } else {
-            self.rustls.verify_server_cert(certificate, intermediates, name, ocsp, now).map(drop)
-        };
-        // Both branches check the name last, so a wrong name hides no other problem.
         let accepts_other_name = || match self.names {
             AcceptedNames::Alternative => false,
             AcceptedNames::Any => true,
             AcceptedNames::Common => has_common_name(certificate, intermediates, name),
         };
-        match checked {
-            Ok(()) => {}
+        // Both branches below check the name last, so a wrong name hides no other problem.
+        let tolerate_name = |checked| match checked {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if accepts_other_name() => {}
-            Err(error) => return Err(error),
+            )) if accepts_other_name() => Ok(()),
+            checked => checked,
+        };
+        if self.given.iter().any(|given| given == certificate) {
+            tolerate_name(verify_given(certificate, name, now))?;
+        } else {
+            self.chain.verify(|rustls| {
+                let checked =
+                    rustls.verify_server_cert(certificate, intermediates, name, ocsp, now);
+                tolerate_name(checked.map(drop))
+            })?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -76,7 +78,7 @@ impl ServerCertVerifier for Trusted {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.rustls.verify_tls12_signature(message, certificate, signature)
+        self.chain.rustls.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -85,11 +87,11 @@ impl ServerCertVerifier for Trusted {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.rustls.verify_tls13_signature(message, certificate, signature)
+        self.chain.rustls.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.rustls.supported_verify_schemes()
+        self.chain.rustls.supported_verify_schemes()
     }
 }
 

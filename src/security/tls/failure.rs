@@ -2,7 +2,7 @@
 
 use std::io;
 
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error};
 
 use crate::error::{ConnectError, ConnectFailure};
 use crate::security::tls::custom_verifiers::{NOT_PINNED, is_marked_as_ca};
@@ -13,6 +13,9 @@ pub(crate) fn reason(error: &io::Error) -> Option<ConnectError> {
     let (failure, why) = match error {
         Error::InvalidCertificate(problem) => {
             (ConnectFailure::ServerCertificate, describe_certificate_error(problem))
+        }
+        Error::InvalidCertRevocationList(problem) => {
+            (ConnectFailure::ServerCertificate, describe_list_error(problem))
         }
         Error::General(why) if why.starts_with(NOT_PINNED) => {
             (ConnectFailure::ServerCertificate, why.clone())
@@ -65,7 +68,9 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         }
         CertificateError::Revoked => "the server's certificate is revoked".into(),
         CertificateError::UnknownRevocationStatus => {
-            "the revocation list does not cover the CA of the server's certificate: see `Tls::crl_file`".into()
+            "the file of revocation lists does not cover the server's chain. It needs a list of each CA, \
+             also of the root, signed by the key that this chain uses: see `Tls::crl_file`"
+                .into()
         }
         ca if is_marked_as_ca(ca) => {
             "the server's certificate is that of a CA, as `openssl req -x509` makes it. It is accepted only if \
@@ -85,6 +90,26 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         other => format!("the server's certificate is not valid: {other}"),
     }
 }
+
+fn describe_list_error(problem: &CertRevocationListError) -> String {
+    use CertRevocationListError as List;
+    let why = match problem {
+        List::BadSignature | List::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "a revocation list has the name of a CA of the server's chain, but is signed by another key".into()
+        }
+        List::UnsupportedSignatureAlgorithmContext { .. } => {
+            format!("the client's crypto provider cannot verify the signature of a revocation list ({RING_LIMITS})")
+        }
+        List::IssuerInvalidForCrl => {
+            "the keyUsage of a CA of the server's chain does not allow it to sign revocation lists".into()
+        }
+        other => format!("a revocation list is not valid ({other:?})"),
+    };
+    format!("{why}: see `Tls::crl_file`")
+}
+
+/// The common signature algorithms that the default provider lacks.
+const RING_LIMITS: &str = "ring lacks P-521, and ECDSA with SHA-512";
 
 /// Whether rustls has refused a certificate for its X.509 version. rustls has no variant for that
 /// error.

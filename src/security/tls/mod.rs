@@ -3,7 +3,7 @@
 //! rustls verifies the server's certificate and the name in it; [`source`] configures that. If the
 //! settings say so, [`custom_verifiers`] also accepts a certificate that is pinned, is itself
 //! trusted, or is for another name. [`failure`] turns a refused certificate into an error that says
-//! what to do.
+//! what to do. [`revocation`] chooses among the revocation lists.
 //! [`contents`] reads the files: with [`pem`], or with [`keystore`] if they are stores or encrypted.
 //!
 //! ```text
@@ -21,6 +21,7 @@ mod keystore;
 pub(crate) mod password;
 pub(crate) mod pem;
 mod purpose;
+mod revocation;
 pub(crate) mod settings;
 pub(crate) mod source;
 mod store_types;

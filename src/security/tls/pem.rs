@@ -44,7 +44,12 @@ enum KeySection {
 }
 
 impl Pem {
-    pub(super) fn of_bytes(bytes: &[u8], name: &str) -> Result<Self, String> {
+    pub(super) fn of_bytes(bytes: &[u8], name: &str, kind: PemKind) -> Result<Self, String> {
+        let command = match kind {
+            PemKind::Authority | PemKind::Certificate => "x509",
+            PemKind::PrivateKey => "pkey",
+            PemKind::RevocationList => "crl",
+        };
         // Ignore the terminator of a C string.
         let bytes = bytes.strip_suffix(&[0]).filter(|rest| !rest.contains(&0)).unwrap_or(bytes);
         match text::read_all(bytes, Latin1::Everywhere) {
@@ -52,7 +57,7 @@ impl Pem {
             Err(TextError::Io(error)) => Err(format!("{name}: {error}")),
             Err(error) => Err(format!(
                 "{name}: {error}, so it is not in PEM format, nor is it a PKCS12 or JKS store. \
-                 To convert DER: openssl x509 -inform der -in x.der -out x.pem"
+                 To convert DER: openssl {command} -inform der -in x.der -out x.pem"
             )),
         }
     }
