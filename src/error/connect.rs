@@ -36,7 +36,7 @@ pub enum ConnectFailure {
     ServerCertificate,
     /// The server requires a client certificate, or rejected the one that the client sent.
     ClientCertificate,
-    /// The client and the server have no TLS version or cipher in common.
+    /// The client and the server have no TLS version, cipher or signature algorithm in common.
     Tls,
     /// The server rejected the user name, the password or the Kerberos ticket.
     Credentials,

@@ -61,12 +61,15 @@ pub(crate) fn config_with(own: &Identity) -> Arc<ServerConfig> {
     // Deprecated for its lack of post-quantum algorithms, which no server of ZooKeeper has.
     #[allow(deprecated)]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let key = provider.key_provider.load_private_key(key).expect("a key");
+    // Unlike `with_single_cert`, this also takes a certificate that rustls cannot parse.
+    let shown = SingleCertAndKey::from(CertifiedKey::new(chain.expect("certificates"), key));
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("known versions")
         .with_no_client_auth()
-        .with_single_cert(chain.expect("certificates"), key);
-    Arc::new(config.expect("a certificate and its key"))
+        .with_cert_resolver(Arc::new(shown));
+    Arc::new(config)
 }
 
 impl Peer {

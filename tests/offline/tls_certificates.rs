@@ -8,7 +8,7 @@ use rustls::{ServerConnection, StreamOwned};
 use zookeeper_blocking::{ClientBuilder, ConnectFailure, Error, Tls, Verify};
 
 use crate::fixtures::{hurried, soon};
-use crate::support::certificates::{Identity, certificates, run};
+use crate::support::certificates::{Identity, certificates, chain_with, run};
 use crate::support::ports;
 use crate::support::server::temporary_directory;
 use crate::tls::{Peer, config_with, short_lived_keys, tls};
@@ -78,6 +78,26 @@ fn error_says_what_is_wrong_with_the_certificate() {
             });
         }
     });
+}
+
+#[test]
+#[ignore = "needs openssl; use scripts/test"]
+fn error_says_which_part_of_a_chain_cannot_be_verified() {
+    let directory = r"-config <(printf '%s\n' '[req]' x509_extensions=ca '[ca]' \
+        basicConstraints=CA:true 'nameConstraints=permitted;dirName:name' '[name]' CN=server)";
+    for (ca_options, server_options, words) in [
+        ("-pkeyopt ec_paramgen_curve:P-521", "", "P-521"),
+        ("", "-sha512", "ECDSA with SHA-512"),
+        ("", "-addext certificatePolicies=critical,1.2.3.4", "a critical extension"),
+        (directory, "", "constraint on directory names"),
+        ("-addext 'nameConstraints=permitted;DNS:elsewhere.test'", "", "name constraints"),
+    ] {
+        let (ca, server) = chain_with(ca_options, server_options);
+        let why = refusal(&server, Tls::new().ca_file(ca)).expect(words);
+        assert!(why.contains(words) && !why.contains("Other"), "{words}: {why}");
+    }
+    let (ca, server) = chain_with("", "");
+    assert_eq!(refusal(&server, Tls::new().ca_file(ca)), None);
 }
 
 #[test]

@@ -108,6 +108,24 @@ pub(crate) fn keytool_certificate() -> &'static Identity {
     })
 }
 
+/// Returns a new CA, and its certificate for a server at `localhost` and 127.0.0.1. The arguments
+/// are further options of `openssl req` for each of the two.
+pub(crate) fn chain_with(ca_options: &str, server_options: &str) -> (PathBuf, Identity) {
+    let home = temporary_directory();
+    let script = format!(
+        r"
+        new='openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256'
+        $new -subj /CN=ca -keyout ca.key -out ca.crt {ca_options}
+        $new -subj /CN=server -keyout server.key -out server.crt -CA ca.crt -CAkey ca.key \
+            -addext basicConstraints=CA:false -addext subjectAltName=DNS:localhost,IP:127.0.0.1 \
+            {server_options}
+        cat server.crt server.key >server.pem
+        "
+    );
+    run(&home, &script);
+    (home.join("ca.crt"), Identity::at(&home, "server"))
+}
+
 impl Identity {
     /// The SHA-256 of the certificate, as `openssl` prints it.
     pub(crate) fn fingerprint(&self) -> String {

@@ -40,7 +40,11 @@ pub(crate) fn reason(error: &io::Error) -> Option<ConnectError> {
 /// shows as an EOF, a reset or a failed write depends on timing.
 pub(crate) fn in_handshake(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-    let why = "the server closed the connection in the TLS handshake: this may not be a TLS port";
+    // With TLS 1.3, ZooKeeper 3.8.0 refuses the client's algorithms without an alert.
+    let why = format!(
+        "the server closed the connection in the TLS handshake: this may not be a TLS port, or its \
+         certificate chain needs a signature algorithm that the client does not offer ({RING_LIMITS})"
+    );
     match error.kind() {
         BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
             io::Error::new(error.kind(), why)
@@ -87,6 +91,27 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
             "the server's certificate has a wrong signature: its CA has the name of a trusted one, but another key"
                 .into()
         }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!(
+                "the client's crypto provider cannot verify a signature of the server or of its chain \
+                 ({RING_LIMITS}): see \"Cryptography\" at `Tls`"
+            )
+        }
+        // rustls has no variants for these errors.
+        CertificateError::Other(other) => match format!("{:?}", other.0).as_str() {
+            "UnsupportedCriticalExtension" => {
+                "a certificate of the server's chain has a critical extension that this client does not \
+                 support, such as certificatePolicies: issue it again with that extension not critical"
+                    .into()
+            }
+            "NameConstraintViolation" => {
+                "the name constraints of a CA do not permit the server's certificate, or include a \
+                 constraint on directory names (dirName), which this client does not support"
+                    .into()
+            }
+            _ => format!("the server's certificate is not valid: {}", other.0),
+        },
         other => format!("the server's certificate is not valid: {other}"),
     }
 }
@@ -136,12 +161,19 @@ fn alert_reason(alert: AlertDescription) -> ConnectError {
             "the server does not accept the client's certificate: it may have expired, be signed by a CA that \
              the server does not trust, or not be meant for clients",
         ),
-        Alert::ProtocolVersion | Alert::HandshakeFailure | Alert::InsufficientSecurity => {
-            ConnectError::new(
-                ConnectFailure::Tls,
-                format!("no TLS version or cipher in common with the server ({alert:?})"),
-            )
-        }
+        // Java sends this alert for both causes, and does not show the chain.
+        Alert::HandshakeFailure => ConnectError::new(
+            ConnectFailure::Tls,
+            format!(
+                "the server refused the TLS handshake: its certificate chain needs a signature algorithm that \
+                 the client's crypto provider does not offer ({RING_LIMITS}), or it allows none of the client's \
+                 ciphers. The server's log says which"
+            ),
+        ),
+        Alert::ProtocolVersion | Alert::InsufficientSecurity => ConnectError::new(
+            ConnectFailure::Tls,
+            format!("no TLS version or cipher in common with the server ({alert:?})"),
+        ),
         other => ConnectError::new(
             ConnectFailure::Unreachable,
             format!("TLS: the server sent the alert {other:?}"),

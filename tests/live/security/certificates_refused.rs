@@ -3,18 +3,21 @@
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ServerConfig, ServerConnection};
-use zookeeper_blocking::{ConnectFailure, Error, Tls, Verify};
+use zookeeper_blocking::{ConnectFailure, Error, Tls, TlsVersion, Verify};
 
 use super::{builder, builder_at, identities, provider, refused, trusting, with_identity};
-use crate::support::certificates::{Identity, certificates, keytool_certificate};
+use crate::fixtures::clients::patience;
+use crate::support::certificates::{Identity, certificates, chain_with, keytool_certificate};
 use crate::support::ports;
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::server::{Options, Server};
+use crate::support::wait::eventually;
 
 /// The only host's reason.
 #[track_caller]
@@ -108,6 +111,23 @@ fn certificates_without_a_name_or_a_ca_are_told_apart_and_can_be_pinned() {
         }
         let pinned = pinned(identity);
         builder(&server).tls(pinned).connect().expect("whatever is in it");
+    }
+}
+
+/// Java does not send a chain whose algorithms the client has not offered. It sends only an alert, or
+/// with 3.8.0 and TLS 1.3 nothing at all.
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn chain_that_the_provider_cannot_verify_is_named() {
+    let (ca, identity) = chain_with("-pkeyopt ec_paramgen_curve:P-521", "-sha512");
+    let server = Server::with(&Options::new().tls().both_tls_versions().identity(&identity));
+    for version in [TlsVersion::V1_2, TlsVersion::V1_3] {
+        let tls = Tls::new().ca_file(&ca).versions(&[version]);
+        let client = builder(&server).tls(tls).start().expect("starts");
+        eventually("the error names the algorithms", 3 * patience(), || {
+            let error = client.wait_connected(Duration::from_millis(100)).expect_err("refused");
+            error.to_string().contains("P-521, and ECDSA with SHA-512")
+        });
     }
 }
 
