@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Code, Error, Sasl, SessionState};
+use zookeeper_blocking::{Acl, Code, Error, Permissions, Sasl, SessionState, Version};
 
 use super::{builder, builder_at, identities, reconnected, refused};
 use crate::fixtures::clients::{await_state, patience};
@@ -171,6 +171,35 @@ fn one_refusal_ends_no_client_as_long_as_another_server_may_accept_it() {
     await_state(&states, SessionState::AuthFailed);
     let error = refused(builder());
     assert_eq!(auth_failed(&error).matches("rejected the user `alice`").count(), 3, "{error}");
+}
+
+/// The steps of `guide::security`.
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn password_is_changed_through_a_second_user() {
+    let server = Server::with(&Options::new().users(&[("bob", "old")]));
+    let old = builder(&server).sasl(Sasl::digest("bob", "old")).connect().expect("serves");
+    let old =
+        old.with_default_acl([Acl::sasl("bob", Permissions::ALL)]).with_timeout(3 * patience());
+    old.ensure_path("/private").expect("created");
+    let states = old.subscribe().expect("open");
+
+    server.users(&[("bob", "old"), ("bob2", "new")]);
+    reconnected(&states, || server.restart());
+    let new = builder(&server).sasl(Sasl::digest("bob2", "new")).connect().expect("serves");
+    let error = new.get_children("/private").expect_err("the ACL names only the old user");
+    assert_eq!(error.code(), Some(Code::NoAuth));
+    let both = ["bob", "bob2"].map(|user| Acl::sasl(user, Permissions::ALL));
+    old.set_acl("/private", both, Version::Any).expect("its own node");
+    for client in [&old, &new] {
+        client.get_children("/private").expect("both have access");
+    }
+
+    old.close().expect("connected");
+    let states = new.subscribe().expect("open");
+    server.users(&[("bob2", "new")]);
+    reconnected(&states, || server.restart());
+    new.get_children("/private").expect("the new user remains");
 }
 
 /// The other host might accept the client, so it keeps trying, and each handshake renews its
