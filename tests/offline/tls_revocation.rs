@@ -20,6 +20,7 @@ const FUNCTIONS: &str = r#"
         echo 7f >$1.number
         printf '%s\n' '[ca]' default_ca=own '[own]' database=$1.issued crlnumber=$1.number \
             certificate=$1.crt private_key=$1.key default_md=sha256 default_crl_days=7 \
+            '[keyed]' authorityKeyIdentifier=keyid:always \
             '[part]' issuingDistributionPoint=critical,@point \
             '[point]' fullname=URI:http://ca.test/part >$1.config
     }
@@ -82,7 +83,7 @@ fn newest_list_of_a_ca_counts_in_any_order() {
         "root ca; cp ca.crt trusted; issue good ca; issue bad ca
         list ca 1999 >oldest; list ca 2021 >old
         revoke bad ca; list ca 2021 >same_second; list ca 2022 >new
-        : >ca.issued; echo 01 >ca.number; list ca 2050 >released",
+        : >ca.issued; echo 01 >ca.number; list ca 2023 >released; list ca 2050 >future",
     );
     files.check("bad", "oldest old", None);
     for lists in ["old new", "oldest new", "oldest new old", "old same_second", "new new"] {
@@ -91,6 +92,9 @@ fn newest_list_of_a_ca_counts_in_any_order() {
     }
     // A CA can put a certificate on hold, and release it later.
     files.check("bad", "new released", None);
+    // An offline CA signs lists in advance.
+    files.check("bad", "new future", REVOKED);
+    files.check("good", "new future", None);
 }
 
 #[test]
@@ -124,6 +128,29 @@ fn list_that_cannot_be_verified_is_named_and_admits_no_server() {
     );
     files.check("server", "other_key", Some("signed by another key"));
     files.check("server", "old sha512", Some("cannot verify the signature of a revocation list"));
+}
+
+#[test]
+#[ignore = "needs openssl; use scripts/test"]
+fn damaged_list_is_not_replaced_by_an_older_one() {
+    let files = Files::create(
+        "root ca; cp ca.crt trusted; issue server ca; list ca 2020 -crlexts keyed >old
+        revoke server ca; list ca 2021 -crlexts keyed | openssl crl -badsig >damaged",
+    );
+    files.check("server", "old damaged", Some("signed by another key"));
+}
+
+#[test]
+#[ignore = "needs openssl; use scripts/test"]
+fn irrelevant_list_with_an_unknown_algorithm_is_ignored() {
+    let files = Files::create(
+        "root ca; cp ca.crt trusted; issue server ca; list ca 2021 -crlexts keyed >current
+        root next 'ec -pkeyopt ec_paramgen_curve:P-521'
+        list next 2022 -crlexts keyed -md sha512 >next_key
+        list ca 2021 -crlexts part >part; list ca 2020 -md sha1 >outdated",
+    );
+    files.check("server", "current next_key", None);
+    files.check("server", "part outdated", None);
 }
 
 #[test]

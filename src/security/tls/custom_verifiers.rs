@@ -63,7 +63,7 @@ impl ServerCertVerifier for Trusted {
         if self.given.iter().any(|given| given == certificate) {
             tolerate_name(verify_given(certificate, name, now))?;
         } else {
-            self.chain.verify(|rustls| {
+            self.chain.verify(now, |rustls| {
                 let checked =
                     rustls.verify_server_cert(certificate, intermediates, name, ocsp, now);
                 tolerate_name(checked.map(drop))

@@ -70,7 +70,7 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
         CertificateError::InvalidPurpose => {
             "the extendedKeyUsage of the server's certificate lacks serverAuth".into()
         }
-        CertificateError::Revoked => "the server's certificate is revoked".into(),
+        CertificateError::Revoked => "the server's certificate is revoked, or that of a CA in its chain".into(),
         CertificateError::UnknownRevocationStatus => {
             "the file of revocation lists does not cover the server's chain. It needs a list of each CA, \
              also of the root, signed by the key that this chain uses: see `Tls::crl_file`"
@@ -120,7 +120,7 @@ fn describe_list_error(problem: &CertRevocationListError) -> String {
     use CertRevocationListError as List;
     let why = match problem {
         List::BadSignature | List::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "a revocation list has the name of a CA of the server's chain, but is signed by another key".into()
+            "a revocation list has the name of a CA of the server's chain, but is damaged or signed by another key".into()
         }
         List::UnsupportedSignatureAlgorithmContext { .. } => {
             format!("the client's crypto provider cannot verify the signature of a revocation list ({RING_LIMITS})")
