@@ -126,6 +126,11 @@ impl Kdc {
         self.log().matches("TGS_REQ").count()
     }
 
+    /// How many logins the KDC was asked for since its start.
+    pub(crate) fn logins(&self) -> usize {
+        self.log().matches("AS_REQ").count()
+    }
+
     /// From now on connections to the KDC are accepted, and no request is answered.
     pub(crate) fn pause(&self) {
         process::pause(self.pid());

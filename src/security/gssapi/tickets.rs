@@ -110,7 +110,7 @@ impl Tickets {
             }
             Err(error) => {
                 let reason = self.ticket_failure(&error);
-                if matches!(error.minor, PREAUTH_FAILED | CLIENT_REVOKED) {
+                if matches!(error.minor, PREAUTH_FAILED | BAD_INTEGRITY | CLIENT_REVOKED) {
                     let mut key_rejection = self.key_rejection.lock();
                     let now = Instant::now();
                     *key_rejection = Some(KeyRejection::after(

@@ -159,3 +159,23 @@ fn silent_kdc_is_named_instead_of_the_lost_connection() {
         assert_recovers(&client, "sasl:bob");
     });
 }
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn outdated_key_without_preauthentication_spares_the_kdc() {
+    const NAME: &str = test_name!("outdated_key_without_preauthentication_spares_the_kdc");
+    with_kdc(NAME, "1d", |kdc| {
+        let server = Server::with(&Options::new().kerberos(kdc));
+        kdc.new_key("bob", &kdc.keytab("elsewhere"));
+        let before = kdc.logins();
+        let bob = Sasl::kerberos().keytab("bob", kdc.keytab("bob"));
+        let client = builder(&server).sasl(bob).start().expect("starts");
+        await_reason(&client, ConnectFailure::Ticket, "may be out of date");
+        let first_attempt = kdc.logins() - before;
+        // Several rounds of attempts, within the first backoff of 30 s.
+        client.wait_connected(Duration::from_secs(3)).expect_err("no ticket");
+        assert_eq!(kdc.logins() - before, first_attempt);
+        kdc.new_key("bob", &kdc.keytab("bob"));
+        assert_recovers(&client, "sasl:bob");
+    });
+}
