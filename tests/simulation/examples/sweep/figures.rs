@@ -31,6 +31,8 @@ pub struct Figures {
     pub done: u64,
     pub longest_wait: Duration,
     pub backlog: u64,
+    /// The share of the clients that are on the busiest server after a fault.
+    pub busiest_percent: u64,
 }
 
 /// Returns the figures of this simulation. Each simulation has its own statics.
@@ -41,6 +43,7 @@ pub fn figures() -> MutexGuard<'static, Figures> {
         done: 0,
         longest_wait: Duration::ZERO,
         backlog: 0,
+        busiest_percent: 0,
     });
     FIGURES.lock().unwrap()
 }
@@ -66,9 +69,9 @@ pub fn sleep_until(time: Instant) {
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failed_calls, lost_guards, done, backlog, .. } = self;
+        let Self { failed_calls, lost_guards, done, backlog, busiest_percent, .. } = self;
         let wait = self.longest_wait.as_millis();
         write!(f, "failed={failed_calls} lost={lost_guards} done={done} ")?;
-        write!(f, "longest_ms={wait} backlog={backlog}")
+        write!(f, "longest_ms={wait} backlog={backlog} busiest_percent={busiest_percent}")
     }
 }

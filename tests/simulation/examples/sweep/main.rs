@@ -6,6 +6,7 @@
 
 mod figures;
 mod jobs;
+mod layouts;
 mod races;
 mod reads;
 mod relay;
@@ -21,7 +22,7 @@ use zookeeper_sim::{Runner, Sim};
 use figures::{Cell, ms};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let cells = [races::cells(), stalls::cells(), reads::cells(), jobs::cells()];
+    let cells = [races::cells(), stalls::cells(), layouts::cells(), reads::cells(), jobs::cells()];
     let mut cells = cells.into_iter().flatten();
     if let Ok(name) = env::var(CELL_VARIABLE) {
         return run_cell(&cells.find(|cell| cell.name == name).ok_or("no such cell")?);

@@ -3,6 +3,7 @@
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -27,7 +28,9 @@ pub struct Delays {
 #[derive(Clone)]
 pub struct Relay {
     pub address: String,
+    server: SocketAddr,
     delays: Arc<Mutex<Delays>>,
+    write_count: Arc<AtomicU64>,
 }
 
 /// Starts servers with the timings of Apache's sample configuration, and a relay for each.
@@ -37,14 +40,22 @@ pub fn servers(sim: Sim, count: usize) -> (&'static Ensemble, Vec<Relay>) {
     (zk, zk.members().iter().map(|member| Relay::start(member.address())).collect())
 }
 
+/// Starts one address of a load balancer. `choose` selects the server for each connection.
+pub fn start_balancer(choose: impl Fn() -> Relay + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || listener.incoming().for_each(|it| _ = choose().link(it)));
+    address
+}
+
 impl Relay {
     fn start(server: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let relay =
-            Self { address: listener.local_addr().unwrap().to_string(), delays: Arc::default() };
+        let address = listener.local_addr().unwrap().to_string();
+        let relay = Self { address, server, delays: Arc::default(), write_count: Arc::default() };
         let acceptor = relay.clone();
         // A connection to a server that is down just ends.
-        thread::spawn(move || listener.incoming().for_each(|it| _ = acceptor.link(it, server)));
+        thread::spawn(move || listener.incoming().for_each(|it| _ = acceptor.link(it)));
         relay
     }
 
@@ -52,9 +63,14 @@ impl Relay {
         change(&mut self.delays.lock().unwrap());
     }
 
-    fn link(&self, client: io::Result<TcpStream>, server: SocketAddr) -> io::Result<()> {
+    /// Returns the number of writes that have arrived since the last call.
+    pub fn take_write_count(&self) -> u64 {
+        self.write_count.swap(0, Ordering::Relaxed)
+    }
+
+    fn link(&self, client: io::Result<TcpStream>) -> io::Result<()> {
         let client = client?;
-        let server = TcpStream::connect(server)?;
+        let server = TcpStream::connect(self.server)?;
         let to_server = start_writer(server.try_clone()?);
         let to_client = start_writer(client.try_clone()?);
         let relay = self.clone();
@@ -77,7 +93,10 @@ impl Relay {
             let delays = *self.delays.lock().unwrap();
             let (time, earliest) = match bytes.get(OPCODE_OFFSET) {
                 Some(_) if is_first => (delays.per_handshake, delays.handshakes_from),
-                Some(opcode) if WRITES.contains(opcode) => (delays.per_write, delays.commits_from),
+                Some(opcode) if WRITES.contains(opcode) => {
+                    self.write_count.fetch_add(1, Ordering::Relaxed);
+                    (delays.per_write, delays.commits_from)
+                }
                 Some(&SYNC) => (Duration::ZERO, delays.commits_from),
                 _ => (Duration::ZERO, None),
             };
@@ -95,6 +114,10 @@ impl Relay {
             sent_at = sent_at.max(Instant::now()) + delays.per_reply_byte * len as u32;
             _ = client
                 .send(Message { due: delays.arrival(sent_at), bytes: buffer[..len].to_vec() });
+        }
+        // A frozen server does not close its connections either.
+        if let Some(due) = self.delays.lock().unwrap().frozen_until {
+            _ = client.send(Message { due, bytes: Vec::new() });
         }
     }
 }

@@ -23,6 +23,7 @@ mod sweep_cells;
 mod sweep {
     pub mod figures;
     pub mod jobs;
+    pub mod layouts;
     pub mod reads;
     pub mod relay;
     pub mod stalls;

@@ -1,13 +1,13 @@
 //! The cells of the sweep in which a release was worse than the release before it.
 
 use crate::sweep::figures::Figures;
-use crate::sweep::{jobs, reads, stalls};
+use crate::sweep::{jobs, layouts, reads, stalls};
 
 /// Checks that no call fails, no guard is lost, and the other figures are good.
 #[track_caller]
 fn check(name: &str, is_good: fn(Figures) -> bool) {
-    let mut cells = [stalls::cells(), reads::cells(), jobs::cells()].into_iter().flatten();
-    let cell = cells.find(|cell| cell.name == name).expect("a cell");
+    let cells = [stalls::cells(), layouts::cells(), reads::cells(), jobs::cells()];
+    let cell = cells.into_iter().flatten().find(|cell| cell.name == name).expect("a cell");
     zookeeper_sim::check(1, |sim| {
         let figures = (cell.measure)(sim);
         assert!(figures.failed_calls + figures.lost_guards == 0 && is_good(figures), "{figures}");
