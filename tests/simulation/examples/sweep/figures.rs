@@ -63,6 +63,13 @@ pub const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
+/// Returns a random time within a fifth of `time`. With equal jobs, a cell's result can depend on
+/// how their ends happen to align with another period.
+pub fn vary(sim: Sim, time: Duration) -> Duration {
+    let micros = time.as_micros() as u64;
+    Duration::from_micros(sim.random(micros * 4 / 5..=micros * 6 / 5))
+}
+
 pub fn sleep_until(time: Instant) {
     std::thread::sleep(time.saturating_duration_since(Instant::now()));
 }

@@ -9,7 +9,7 @@ use zookeeper_blocking::testing::{Direction, Ensemble};
 use zookeeper_blocking::{Acl, Client, Permissions, Result};
 use zookeeper_sim::Sim;
 
-use super::figures::{Cell, figures, ms, record, sleep_until};
+use super::figures::{Cell, figures, ms, record, sleep_until, vary};
 
 const QUEUE: &str = "/jobs";
 const ITEMS: &str = "/jobs/entries";
@@ -41,16 +41,28 @@ pub fn cells() -> Vec<Cell> {
             }));
         }
     }
-    for (producers, places, job) in
-        [(1, 1, 500), (1, 10, 500), (1, 10, 5_000), (1, 10, 29_900), (4, 10, 500), (4, 10, 5_000)]
-    {
+    for (producers, places, job, work) in [
+        (1, 1, 500, 0),
+        (1, 10, 500, 0),
+        (1, 10, 5_000, 0),
+        (4, 10, 500, 0),
+        (4, 10, 5_000, 0),
+        (4, 10, 5_000, 2_000),
+        (8, 10, 2_000, 4_000),
+    ] {
         for is_admin in [true, false] {
-            let name =
-                format!("full producers={producers} places={places} job={job} admin={is_admin}");
-            cells.push(Cell::new(name, move |sim| {
-                full_queue(sim, producers, places, ms(job), is_admin)
-            }));
+            let name = format!(
+                "full producers={producers} places={places} job={job} work={work} admin={is_admin}"
+            );
+            let case = FullQueue { producers, places, job: ms(job), work: ms(work), is_admin };
+            cells.push(Cell::new(name, move |sim| case.measure(sim, vary)));
         }
+    }
+    for is_admin in [true, false] {
+        // A longer job would outlast the put's timeout, so these jobs do not vary.
+        let name = format!("full just within the timeout admin={is_admin}");
+        let case = FullQueue { producers: 1, places: 10, job: ms(29_900), work: ms(0), is_admin };
+        cells.push(Cell::new(name, move |sim| case.measure(sim, |_, job| job)));
     }
     cells
 }
@@ -167,7 +179,7 @@ fn put_beside_tries(sim: Sim, job: Duration, timeout: Duration, is_admin: bool) 
         || LockingQueue::new(&connect(ms(2)), QUEUE).unwrap().acl(acl(is_admin)).max_items(10);
     let producer = open();
     producer.put_many(["job"; 10]).unwrap();
-    let _worker = open().consumer(move |_| do_job(job)).start().unwrap();
+    let _worker = open().consumer(move |_| do_job(vary(sim, job))).start().unwrap();
     let rival = open();
     thread::spawn(move || {
         while rival.try_put("job").is_ok() {
@@ -181,26 +193,41 @@ fn put_beside_tries(sim: Sim, job: Duration, timeout: Duration, is_admin: bool) 
     figures().done = 0;
 }
 
-/// Equal producers wait for the room that one worker makes, for the time of 30 jobs.
-fn full_queue(sim: Sim, producers: usize, places: usize, job: Duration, is_admin: bool) {
-    let connect = start(sim);
-    let open =
-        || LockingQueue::new(&connect(ms(2)), QUEUE).unwrap().acl(acl(is_admin)).max_items(places);
-    open().put_many(vec!["job"; places]).unwrap();
-    let _worker = open().consumer(move |_| do_job(job)).start().unwrap();
-    let end = Instant::now() + 30 * job;
-    // The last puts count too, because they may be the starving ones.
-    let done_in_time = thread::scope(|scope| {
-        for _ in 0..producers {
-            let queue = open();
-            scope.spawn(move || {
-                while Instant::now() < end {
-                    record(|| queue.put("job"));
-                }
-            });
-        }
-        sleep_until(end);
-        figures().done
-    });
-    figures().done = done_in_time;
+/// Equal producers wait for the room that one worker makes, for the time of 120 jobs.
+#[derive(Clone, Copy)]
+struct FullQueue {
+    producers: usize,
+    places: usize,
+    job: Duration,
+    /// The average time for which a producer works before each put.
+    work: Duration,
+    is_admin: bool,
+}
+
+impl FullQueue {
+    fn measure(self, sim: Sim, job_time: fn(Sim, Duration) -> Duration) {
+        let Self { producers, places, job, work, is_admin } = self;
+        let connect = start(sim);
+        let open = || {
+            LockingQueue::new(&connect(ms(2)), QUEUE).unwrap().acl(acl(is_admin)).max_items(places)
+        };
+        open().put_many(vec!["job"; places]).unwrap();
+        let _worker = open().consumer(move |_| do_job(job_time(sim, job))).start().unwrap();
+        let end = Instant::now() + 120 * job;
+        // The last puts count too, because they may be the starving ones.
+        let done_in_time = thread::scope(|scope| {
+            for _ in 0..producers {
+                let queue = open();
+                scope.spawn(move || {
+                    while Instant::now() < end {
+                        sleep(ms(sim.random(0..=2 * work.as_millis() as u64)));
+                        record(|| queue.put("job"));
+                    }
+                });
+            }
+            sleep_until(end);
+            figures().done
+        });
+        figures().done = done_in_time;
+    }
 }

@@ -10,7 +10,7 @@ use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, Queue};
 use zookeeper_blocking::testing::{Direction, Ensemble};
 use zookeeper_sim::Sim;
 
-use super::figures::{Cell, figures, ms, record};
+use super::figures::{Cell, figures, ms, record, vary};
 
 const NODE: &str = "/work/entries";
 const WARM_UP: Duration = Duration::from_secs(3);
@@ -41,7 +41,7 @@ pub fn cells() -> Vec<Cell> {
 }
 
 /// Repeats `call` and a job in each thread, for ever.
-fn work(client: &Client, call: &str, threads: u64, job: Duration) {
+fn work(sim: Sim, client: &Client, call: &str, threads: u64, job: Duration) {
     let queue = Queue::new(client, NODE).unwrap().max_items(1_000);
     let locking = LockingQueue::new(client, "/work").unwrap();
     let counter = Counter::<i64>::new(client, NODE).unwrap();
@@ -56,7 +56,7 @@ fn work(client: &Client, call: &str, threads: u64, job: Duration) {
             "modeled" => modeled.update(Some).map(|_| None),
             _ => panic!("there is no call {call}"),
         });
-        sleep(job);
+        sleep(vary(sim, job));
         match result.map(|held| held.map_or(Ok(()), |held| held.consume())) {
             Some(Ok(())) => figures().done += 1,
             Some(Err(_)) => figures().failed_calls += 1,
@@ -79,7 +79,7 @@ fn measure(sim: Sim, call: &'static str, fleet: &str, job: Duration, time: Durat
                 let process = sim.current_process().unwrap();
                 process.delay(Direction::ToServer, delay, WARM_UP + 2 * time);
                 process.delay(Direction::ToClient, delay, WARM_UP + 2 * time);
-                work(&Client::connect(&zk.connect_string()).unwrap(), call, threads, job);
+                work(sim, &Client::connect(&zk.connect_string()).unwrap(), call, threads, job);
             });
         }
     }

@@ -46,12 +46,12 @@ fn good_job_does_not_wait_behind_all_hopeless_jobs() {
 
 #[test]
 fn equal_producers_take_turns_without_the_admin_permission() {
-    check("full producers=4 places=10 job=5000 admin=false", |_| true);
+    check("full producers=4 places=10 job=5000 work=0 admin=false", |_| true);
 }
 
 #[test]
 fn pause_of_a_lone_producer_fails_no_put() {
-    check("full producers=1 places=10 job=29900 admin=true", |_| true);
+    check("full just within the timeout admin=true", |_| true);
 }
 
 #[test]
@@ -62,12 +62,12 @@ fn first_write_succeeds_long_after_the_leading_server_has_paused() {
 #[test]
 fn waiting_put_is_served_beside_try_put() {
     check("full beside try_put job=3010 timeout=30 admin=false", |_| true);
-    check("full beside try_put job=5130 timeout=10 admin=true", |_| true);
+    check("full beside try_put job=3010 timeout=30 admin=true", |_| true);
 }
 
 #[test]
 fn lone_producer_keeps_a_queue_with_one_place_busy() {
-    check("full producers=1 places=1 job=500 admin=true", |it| it.done >= 28);
+    check("full producers=1 places=1 job=500 work=0 admin=true", |it| it.done >= 112);
 }
 
 #[test]
