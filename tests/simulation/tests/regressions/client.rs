@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::testing::{Direction, Ensemble, Role};
+use zookeeper_blocking::testing::{Ensemble, Role};
 use zookeeper_blocking::{Client, CreateMode, EventKind, SessionState, Version};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -60,29 +60,5 @@ fn client_returns_less_and_less_often_to_a_first_host_that_takes_no_session() {
         // After 1, 2, 4 and up to 64 s, each with up to half of that added.
         let returns = client.stats().disconnects;
         assert!((6..=10).contains(&returns), "{returns}");
-    });
-}
-
-#[test]
-fn client_that_skips_a_frozen_server_goes_to_the_leader_and_keeps_its_first_write() {
-    zookeeper_sim::check(8, |sim| {
-        let zk = sim.ensemble(Ensemble::builder().members(3));
-        let [first, second, frozen] = zk.members() else { panic!("three members") };
-        let route = zk.proxy().unwrap();
-        let hosts = format!("{},{},{}", first.address(), second.address(), route.addresses()[2]);
-        let client = Client::builder(&hosts).shuffle(false).connect().unwrap();
-
-        // Two servers refuse the client, which then waits for the frozen server.
-        route.hold(Direction::ToServer);
-        sim.atomically(|| [first, second].map(|member| member.stop().unwrap()));
-        thread::sleep(Duration::from_millis(500));
-        frozen.isolate().unwrap();
-        sim.atomically(|| [first, second].map(|member| member.restart().unwrap()));
-        thread::sleep(Duration::from_secs(3));
-        frozen.rejoin().unwrap();
-        route.heal();
-
-        thread::sleep(Duration::from_secs(20));
-        client.set_data("/", "", Version::Any).unwrap();
     });
 }

@@ -6,11 +6,16 @@ use crate::sweep::{jobs, layouts, reads, stalls};
 /// Checks that no call fails, no guard is lost, and the other figures are good.
 #[track_caller]
 fn check(name: &str, is_good: fn(Figures) -> bool) {
+    check_figures(name, |it| it.failed_calls + it.lost_guards == 0 && is_good(it));
+}
+
+#[track_caller]
+fn check_figures(name: &str, is_good: impl Fn(Figures) -> bool + Sync) {
     let cells = [stalls::cells(), layouts::cells(), reads::cells(), jobs::cells()];
     let cell = cells.into_iter().flatten().find(|cell| cell.name == name).expect("a cell");
     zookeeper_sim::check(1, |sim| {
         let figures = (cell.measure)(sim);
-        assert!(figures.failed_calls + figures.lost_guards == 0 && is_good(figures), "{figures}");
+        assert!(is_good(figures), "{figures}");
     });
 }
 
@@ -73,4 +78,9 @@ fn lone_producer_keeps_a_queue_with_one_place_busy() {
 #[test]
 fn job_that_has_failed_for_long_takes_turns_with_newer_failures() {
     check("failing for an hour", |it| it.longest_wait.as_secs() < 240);
+}
+
+#[test]
+fn fleet_spreads_after_the_leading_server_has_frozen() {
+    check("layout Servers(5) FrozenLeader holders=false timeout=10", |it| it.busiest_percent <= 50);
 }

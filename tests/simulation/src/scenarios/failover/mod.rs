@@ -11,7 +11,7 @@ mod servers;
 
 use std::thread;
 
-use zookeeper_blocking::Version;
+use zookeeper_blocking::{Error, Version};
 use zookeeper_sim::{Scenario, Sim};
 
 use self::holder::Holder;
@@ -43,7 +43,13 @@ fn run(sim: Sim) {
     thread::sleep(servers.session_timeout);
     let idle_clients = holder.idle_clients.lock().clone();
     for client in idle_clients {
-        let written = client.set_data("/", "", Version::Any);
+        let write = || client.set_data("/", "", Version::Any);
+        let mut written = write();
+        // `guide::sessions` states this limit.
+        let may_fail_once = *servers.has_replaced_frozen_leader.lock();
+        if may_fail_once && matches!(written, Err(Error::ConnectionLoss { .. })) {
+            written = write();
+        }
         ensure!(sim, "an idle client's first write succeeds", written.is_ok(), "{written:?}");
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct Servers {
     /// The way from the clients to each member.
     routes: &'static [Proxy],
     pub(super) session_timeout: Duration,
+    /// Whether an election has replaced a leading server that was frozen.
+    pub(super) has_replaced_frozen_leader: Shared<bool>,
 }
 
 impl Servers {
@@ -48,7 +50,7 @@ impl Servers {
         let builder = builder.tick(SYNC_LIMIT / 5).sync_limit(5);
         let zk = sim.ensemble(builder.upgrading_sessions(has_local_sessions));
         let routes = Vec::from_iter((0..members).map(|_| zk.proxy().unwrap())).leak();
-        Self { sim, zk, routes, session_timeout }
+        Self { sim, zk, routes, session_timeout, has_replaced_frozen_leader: Shared::default() }
     }
 
     pub(super) fn connect_string(self) -> String {
@@ -90,6 +92,7 @@ impl Servers {
         }
         if silences_leader && duration >= SYNC_LIMIT {
             thread::sleep(SYNC_LIMIT - millis(50));
+            *self.has_replaced_frozen_leader.lock() |= fault == Freeze;
             self.elect_without(member.id());
         } else if is_leading && fault == Kill {
             self.elect_without(member.id());
