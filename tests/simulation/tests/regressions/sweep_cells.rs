@@ -84,3 +84,12 @@ fn job_that_has_failed_for_long_takes_turns_with_newer_failures() {
 fn fleet_spreads_after_the_leading_server_has_frozen() {
     check("layout Servers(5) FrozenLeader holders=false timeout=10", |it| it.busiest_percent <= 50);
 }
+
+/// A holder still loses if the load balancer chooses the frozen server several times in a row.
+#[test]
+fn most_holders_behind_a_load_balancer_survive_a_frozen_follower() {
+    for timeout in [10, 20] {
+        let name = format!("layout Balancer(2) FrozenFollower holders=true timeout={timeout}");
+        check_figures(&name, |it| it.lost_guards <= 4);
+    }
+}
