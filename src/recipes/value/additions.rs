@@ -248,7 +248,7 @@ impl Additions {
                 }
             }
         };
-        writer.run(|_, _| Ok(None), |node| (own.add_to)(&node.data), write)
+        writer.run(|_, _| Ok(Outcome::Write), |node| (own.add_to)(&node.data), write)
     }
 }
 

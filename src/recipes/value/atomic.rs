@@ -310,7 +310,7 @@ impl AtomicValue {
                 _ => Ok(Outcome::Conflict),
             }
         };
-        writer.run(|_, _| Ok(None), change, write)
+        writer.run(|_, _| Ok(Outcome::Write), change, write)
     }
 
     /// Whether an update may wait for a lock. Other updates must not queue behind such an update.
@@ -337,7 +337,7 @@ impl AtomicValue {
                 let applied = self.apply(writer, node, changed, call)?;
                 Ok(Outcome::Done(applied.map(|update| update.change)))
             };
-            self.writer(call).run(|_, _| Ok(None), |node| change(&node.data), write)
+            self.writer(call).run(|_, _| Ok(Outcome::Write), |node| change(&node.data), write)
         })
     }
 
