@@ -146,8 +146,8 @@ impl<'a> Taker<'a> {
         let QueueReader { holds, holds_stat, cache, .. } = &self.reader;
         match holds {
             Some(_) => holds_stat.map_or(Ok(Waited::No), |it| self.competitor.before_write(&it)),
-            // The signals on a bounded queue's node belong to its producers. They need room, so
-            // the consumers must not pause.
+            // The pause requests on a bounded queue's node come from its producers. They need
+            // room, so the consumers must not pause.
             None if has_other_writers(&cache.stat) => Ok(Waited::No),
             None => self.competitor.before_write(&cache.stat),
         }

@@ -159,9 +159,9 @@ fn far_taker_that_starves_backs_off_between_two_pauses() {
         let mut between_pauses = 0;
         let mut around_pause = 0;
         // The backoffs are random, so one interval proves nothing.
-        for signal in 1..=8 {
-            sim.eventually("a signal", 20_000 * MS, || {
-                zk.node(NODE).unwrap().stat.aversion == signal
+        for request in 1..=8 {
+            sim.eventually("a pause request", 20_000 * MS, || {
+                zk.node(NODE).unwrap().stat.aversion == request
             });
             around_pause += reads_in_two_seconds();
             sleep(1_000 * MS);
@@ -288,7 +288,7 @@ fn loser_names_its_rivals_while_its_read_waits_behind_a_bulk_read() {
 }
 
 #[test]
-fn signal_does_not_undo_a_concurrent_change_of_the_acl() {
+fn pause_request_does_not_undo_a_concurrent_change_of_the_acl() {
     check(1, |sim| {
         let (zk, admin) = server(sim);
         let acl = || [Acl::open(), Acl::digest("new", "example", Permissions::READ)];
