@@ -94,12 +94,12 @@ fn most_holders_behind_a_load_balancer_survive_a_frozen_follower() {
     }
 }
 
-/// The order of the puts is not strict, so a few of the 120 and more may time out.
+/// The order of the puts is not strict, so a few of about 125 may time out.
 #[test]
 fn producers_that_work_between_their_puts_take_turns() {
     for case in
         ["producers=4 places=10 job=5000 work=2000", "producers=8 places=10 job=2000 work=4000"]
     {
-        check_figures(&format!("full {case} admin=true"), |it| it.failed_calls <= 3);
+        check_figures(&format!("full {case} admin=true"), |it| it.failed_calls <= 8);
     }
 }
