@@ -9,8 +9,9 @@
 //! A follower that is cut off from its leader keeps answering reads and pings until it notices
 //! (`syncLimit` ticks), while the leader expires the session. So while the lease is in use, only
 //! replies that come from the leader extend it, and the heartbeat is a `sync`. A leader that is cut
-//! off answers a `sync` too. That is safe: such a leader steps down by the time its followers stop
-//! waiting for it, and the next leader restarts each session's timeout.
+//! off answers a `sync` too. Such a leader steps down at most one tick after its followers stop
+//! waiting for it, and the next leader restarts each session's timeout. The margin covers that tick
+//! if the session timeout is at least four ticks.
 //!
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old lease remains lost.

@@ -138,6 +138,10 @@ impl Hold {
     /// not cover a deleted node, or the shutdown of a member of
     /// [ClickHouse Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None`
     /// if the lock is lost.
+    ///
+    /// If the client's server is the leading server and is cut off, it can answer for one tick
+    /// longer than its followers wait, so the deadline then holds only for a session timeout of at
+    /// least four ticks.
     pub fn deadline(&self) -> Option<Instant> {
         self.held_node.poll_deadline()
     }
