@@ -49,6 +49,7 @@ page!(tasks, "tasks/README.md", if feature = "testing", {
     page!(lock, "tasks/lock.md");
     page!(periodic, "tasks/periodic.md");
     page!(queue, "tasks/queue.md");
+    page!(replace_servers, "tasks/replace_servers.md");
     page!(settings, "tasks/settings.md", if feature = "serde");
     page!(shards, "tasks/shards.md");
     page!(tokio, "tasks/tokio.md");

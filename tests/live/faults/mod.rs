@@ -3,6 +3,7 @@
 mod causes;
 mod hosts;
 mod load;
+mod replacement;
 mod sessions;
 mod silence;
 mod watches;
