@@ -7,6 +7,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Applied, Code, CreateMode, Error, SessionState, Version};
 
 use crate::fixtures::faults::{
@@ -217,6 +218,45 @@ fn word_goes_to_the_server_that_the_client_is_connected_to_though_others_have_it
             both.iter().for_each(Proxy::reset_counts);
             client.server_version().expect("serves");
             assert_eq!(proxy.counts().connections, 1);
+        }
+    });
+}
+
+/// The name of a Kubernetes headless service has the address of each server.
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs user namespaces; use scripts/test"]
+fn frozen_follower_costs_no_lock_behind_one_name_with_three_addresses() {
+    const TIMEOUT: Duration = Duration::from_secs(20);
+    with_names(|_, say| {
+        let ensemble = Ensemble::with(3, &Options::new().config("maxSessionTimeout=20000"));
+        let first = ports::listen();
+        let port = ports::port_of(&first);
+        let bind = |ip| TcpListener::bind((ip, port)).expect("an address of its own");
+        let listeners = [first, bind("127.0.0.2"), bind("127.0.0.3")].into_iter();
+        let routes = listeners.zip(ensemble.nodes()).map(|(on, to)| Proxy::on(on, to.address()));
+        let routes = Vec::from_iter(routes);
+        say("127.0.0.1 zk.test\n127.0.0.2 zk.test\n127.0.0.3 zk.test\n");
+
+        let follower = ensemble.follower();
+        let frozen_address = Some(routes[follower.id() - 1].address());
+        let mut holders = Vec::new();
+        // Each client chooses one of the three by chance.
+        while holders.len() < 30 {
+            let client = connect(&format!("zk.test:{port}"), TIMEOUT);
+            if client.connected_address() == frozen_address {
+                let lock = Lock::new(&client, &format!("/{}", holders.len())).expect("a path");
+                holders.push((lock.acquire().expect("a free lock"), client));
+            }
+        }
+        follower.pause();
+        eventually("all holders have moved", 2 * TIMEOUT, || {
+            let mut addresses = holders.iter().map(|(_, client)| client.connected_address());
+            addresses.all(|address| address.is_some() && address != frozen_address)
+        });
+        for (guard, client) in &holders {
+            client.sync("/").expect("connected");
+            assert_eq!(guard.lost(), None);
         }
     });
 }
