@@ -113,8 +113,10 @@ pub(crate) use scope::Scope;
 ///
 /// You can call all methods from any thread, and also inside callbacks. There, a call that waits
 /// delays the callbacks that follow. A call that waits for a reply ends after the
-/// [`call_timeout`](crate::ClientBuilder::call_timeout). That timeout does not apply to a wait for
-/// an event: [`Watch::recv`](crate::Watch::recv) has no time limit.
+/// [`call_timeout`](crate::ClientBuilder::call_timeout). So does the `recv` of a recipe, such as a
+/// cache or a `DataWatch`: it returns an error if nothing changes within the call timeout. In
+/// contrast, [`Watch::recv`](crate::Watch::recv) and
+/// [`StateEvents::recv`](crate::StateEvents::recv) have no time limit.
 ///
 /// # Cost
 ///

@@ -88,8 +88,8 @@ impl Picker {
         self.failures.lock().note_error(instance, Instant::now());
     }
 
-    /// Whether the list of instances is up to date; see [`ServiceCache::is_fresh`]. If it is not,
-    /// the picker picks from the last list that it knows.
+    /// Whether the list of instances is up to date, as far as the client knows; see
+    /// [`ServiceCache::is_fresh`]. If it is not, the picker picks from the last list that it knows.
     pub fn is_fresh(&self) -> bool {
         self.cache.is_fresh()
     }

@@ -2,7 +2,7 @@
 //!
 //! | you need | use |
 //! |---|---|
-//! | a setting that others write, always up to date in memory | [`Configuration`] |
+//! | a setting that others write, kept up to date in memory | [`Configuration`] |
 //! | a number that many processes count up and down | [`Counter`] |
 //! | a number that is set now and then, such as a limit, and whose changes processes wait for | [`SharedCount`] |
 //! | any other bytes that many processes update | [`AtomicValue`] |

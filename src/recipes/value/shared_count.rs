@@ -143,8 +143,8 @@ impl SharedCount {
         }
     }
 
-    /// Whether the number that [`recv`](Self::recv) or one of its forms returned last is still
-    /// current; see [`DataWatch::is_fresh`].
+    /// Whether the client is connected, and no watch event has arrived since [`recv`](Self::recv)
+    /// or one of its variants last returned the number; see [`DataWatch::is_fresh`].
     pub fn is_fresh(&self) -> bool {
         self.watch.is_fresh()
     }

@@ -31,8 +31,9 @@
 //!   same. A reconnect does not count as a new state.
 //! * If the servers are restored from a backup, or lose their data, their new state is delivered
 //!   after the reconnect, even if it is older. So each reconnect costs a request.
-//! * `is_fresh` returns false while the state that was delivered last may be out of date: during an
-//!   outage, and from a change until its delivery.
+//! * `is_fresh` returns false once the client has noticed an outage, and from the watch event of a
+//!   change until the new state is delivered. During an outage that the client has not noticed yet,
+//!   it still returns true.
 //! * A watch can start while no server can be reached: `new` and `on_change` do not wait.
 //!
 //! # What they do not promise
