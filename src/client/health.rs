@@ -7,9 +7,9 @@ use crate::client::Client;
 use crate::io::session_lease::Loss;
 use crate::session::state::SessionState;
 
-/// The condition of a client at one moment, from [`Client::health`].
+/// A snapshot of a client's health, from [`Client::health`].
 ///
-/// Its [`Display`](fmt::Display) form is one line for people, such as
+/// Its [`Display`](fmt::Display) form is one human-readable line, such as
 /// `ready: connected to zk1:2181 for 62.0s, session 0x1000a, sure for 6.9s`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

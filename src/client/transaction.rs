@@ -27,8 +27,8 @@ use crate::proto::stat::Stat;
 /// between.
 ///
 /// It returns one [`OpResult`] per operation. If the server refuses an operation, the transaction
-/// fails with [`Error::Transaction`], which has the operation, its index and its code, and nothing
-/// is applied.
+/// fails with [`Error::Transaction`], which contains the operation, its index and its error code,
+/// and nothing is applied.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

@@ -22,7 +22,7 @@ impl fmt::Display for FailedHost {
 
 /// Why the client could not use a server.
 ///
-/// Only [`Unreachable`](Self::Unreachable) can go away by waiting. If all servers fail for other
+/// Waiting can help only with [`Unreachable`](Self::Unreachable). If all servers fail for other
 /// reasons in the first round of attempts, [`connect`](crate::ClientBuilder::connect) returns at
 /// once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

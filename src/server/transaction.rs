@@ -21,7 +21,7 @@ pub enum NodeKind {
     Ttl(Duration),
 }
 
-/// A write that the leader has ordered. A refused write takes a zxid too, as on Apache's server.
+/// A write that the leader has ordered. A refused write also uses up a zxid, as on Apache's server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {

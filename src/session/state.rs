@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The state of the client's connection and session.
 ///
-/// In Kazoo and Curator, `Disconnected` is called *suspended* and `Expired` *lost*.
+/// In Kazoo and Curator, `Disconnected` is called *suspended* and `Expired` is called *lost*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[doc(alias("KazooState", "KeeperState", "ConnectionState"))]
 #[non_exhaustive]

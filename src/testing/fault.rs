@@ -9,7 +9,7 @@ use crate::proto::opcode::OpCode;
 /// The path that this crate's client uses for its heartbeats and connection probes.
 pub(super) const HEARTBEAT_PATH: &str = "/zookeeper";
 
-/// A direction of a connection.
+/// A direction in which data flows on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
     /// Requests and pings.
@@ -106,7 +106,7 @@ impl Operation {
 
 /// Selects a request by its operation and its path.
 ///
-/// It also finds operations inside transactions, and reads that the client has merged. It never
+/// It also matches operations inside transactions, and reads that the client has merged. It never
 /// selects the requests that this crate's client sends by itself:
 /// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` that probes a
 /// new connection.

@@ -8,8 +8,8 @@ use crate::server::{Lag, MemberInfo, Role, dial_address};
 
 /// One server of an [`Ensemble`](super::Ensemble).
 ///
-/// The methods fail if they do not fit the member's state, or if the ensemble was dropped. To take
-/// the quorum away, stop or isolate half of the members or more.
+/// A method fails if the member's current state does not allow it, or if the ensemble was dropped.
+/// To make the ensemble lose its quorum, stop or isolate at least half of the members.
 #[derive(Clone)]
 pub struct Member {
     driver: Driver,

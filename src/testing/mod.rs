@@ -1,4 +1,5 @@
-//! A ZooKeeper server in the process, for tests and development. Needs the feature `testing`.
+//! A ZooKeeper server that runs inside your process, for tests and development. Requires the
+//! feature `testing`.
 //!
 //! ```
 //! use zookeeper_blocking::CreateMode;

@@ -22,8 +22,8 @@ const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
 /// How long dropping a proxy waits for its running actions: twice the default timeout of a call.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Extra ports of an ensemble, whose connections can be given faults. Other clients are not
-/// affected.
+/// Extra ports of an ensemble, through which you can inject network faults. Clients that do not
+/// connect through these ports are not affected.
 ///
 /// ```
 /// use zookeeper_blocking::{Applied, CreateMode};
@@ -250,7 +250,8 @@ impl fmt::Debug for Proxy {
     }
 }
 
-/// A fault or an action that waits for its request. Dropping this handle leaves it armed.
+/// A fault or an action that is armed, and waits for the request that triggers it. Dropping this
+/// handle leaves it armed.
 pub struct Armed {
     driver: Driver,
     proxy: ProxyId,

@@ -14,8 +14,9 @@ impl ClientBuilder {
     }
 
     /// Tries the hosts in the order of the connect string, whatever [`shuffle`](Self::shuffle)
-    /// says, and returns to an earlier host once it serves again. List the nearest servers first.
-    /// By default, a client stays with its server for as long as that works.
+    /// says, and returns to an earlier host once it serves again. List the servers with the
+    /// shortest round trip first. By default, a client stays with its server for as long as that
+    /// works.
     ///
     /// While it is connected to a later host, the client sends the four-letter word `srvr` to the
     /// earlier ones, after each `interval` plus up to half of it. The interval is at least 1 s and

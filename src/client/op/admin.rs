@@ -162,8 +162,8 @@ impl Operation for WhoAmI {
 
 /// Returns the ensemble's configuration and the [`Stat`] of its node. Requires ZooKeeper 3.5.
 ///
-/// The text has one line per server and one line with the version. The client's chroot does not
-/// matter. A watch reports the next change of the list of servers.
+/// The text has one line per server and one line with the version. The client's chroot has no
+/// effect on this operation. A watch reports the next change of the list of servers.
 #[derive(Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetConfig {

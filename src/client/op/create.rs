@@ -17,7 +17,7 @@ use crate::proto::reply;
 use crate::proto::request::{CreateRequest, CreateTtlRequest};
 use crate::proto::stat::Stat;
 
-/// How long a node exists, and whether the server numbers it.
+/// How long a node exists, and whether the server appends a sequence number to its name.
 ///
 /// A TTL is an option of [`Create`], not a mode. Source: `CreateMode.java`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -1,4 +1,4 @@
-//! The server's operations, each as a small value.
+//! The server's operations. Each operation is a small value that describes one request.
 //!
 //! The same value works with a blocking [`call`](crate::Client::call), a pipelined
 //! [`submit`](crate::Client::submit), a callback ([`submit_with`](crate::Client::submit_with)) and,

@@ -11,11 +11,11 @@ use crate::session::counters::{
     BUCKETS, OPERATIONS, OperationCounters, RequestOutcome, bucket_end_us,
 };
 
-/// The figures of a client, from [`Client::stats`]. The counters start at 0 with the client, and
-/// continue through all its sessions.
+/// The statistics of a client, from [`Client::stats`]. The counters start at 0 when the client is
+/// created, and keep counting across all its sessions.
 ///
-/// The figures are read one after the other while the client works, so they need not belong to
-/// exactly the same moment.
+/// The values are read one after the other while the client is running, so they may not all be from
+/// the same moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
@@ -64,7 +64,7 @@ pub struct Stats {
     pub callbacks_waiting: usize,
 }
 
-/// Counts the requests of one operation that have ended. Each request counts under one
+/// Counts the finished requests of one type of operation. Each request counts under one
 /// [`RequestOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

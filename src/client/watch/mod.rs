@@ -74,7 +74,7 @@ impl fmt::Debug for Watcher {
     }
 }
 
-/// A watch on a node. It is a queue of events.
+/// A watch on a node, with a queue of the events that it has received.
 ///
 /// Events do not pass through the event thread, so a callback that blocks does not delay them, and
 /// you can wait for them anywhere, even inside a callback. The queue is unbounded, and no event is

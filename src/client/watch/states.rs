@@ -18,7 +18,7 @@ use crate::session::state::SessionState;
 /// A queue of the session states since [`Client::subscribe`] was called. It is unbounded, and no
 /// state is dropped.
 ///
-/// In a forked child process, the queue has ended.
+/// In a forked child process, the queue behaves as if it had ended.
 pub struct StateEvents {
     id: SubscriberId,
     states: Receiver<SessionState>,

@@ -25,8 +25,9 @@ use crate::session::state::SessionState;
 /// Receives an event for each request, each state of the session, and each lock that is acquired,
 /// released or lost. Set it with [`ClientBuilder::monitor`](crate::ClientBuilder::monitor).
 ///
-/// For totals you need no monitor: see [`Client::stats`](crate::Client::stats). The features
-/// `metrics` and `tracing` have monitors for those crates: `MetricsMonitor` and `TracingMonitor`.
+/// If you only need totals, you do not need a monitor: see [`Client::stats`](crate::Client::stats).
+/// The features `metrics` and `tracing` provide monitors for the crates of those names:
+/// `MetricsMonitor` and `TracingMonitor`.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -123,7 +124,7 @@ pub struct Gauges {
     pub new_losses: u64,
 }
 
-/// The result of one request; see [`Monitor::request`]. It contains no data of nodes.
+/// The result of one request; see [`Monitor::request`]. It never contains a node's data.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RequestEvent<'a> {
@@ -174,7 +175,7 @@ pub struct RecipeEvent<'a> {
     pub recipe: &'static str,
     /// The recipe's path, relative to the chroot of its handle.
     pub path: &'a str,
-    /// The holder's [fence](crate::recipes::lock::Hold::fence). `None` for `NotAcquired`.
+    /// The holder's [fencing token](crate::recipes::lock::Hold::fence). `None` for `NotAcquired`.
     pub fence: Option<i64>,
     /// What has happened.
     pub change: RecipeChange,

@@ -16,8 +16,8 @@ use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 
 /// Reports the changes of all nodes whose paths match a pattern, one transaction after the other,
-/// starting from any transaction. So a program that was restarted can continue where it stopped.
-/// This is Doozer's `wait`.
+/// starting from any transaction. So a program that was restarted can continue where it stopped. It
+/// corresponds to `wait` in the coordination service Doozer.
 ///
 /// In a pattern, `*` stands for any characters within a name, `?` for one character, and `**`
 /// between slashes for any number of names, including none: `/svc/*/addr`, `/jobs/**`.

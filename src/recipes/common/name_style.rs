@@ -20,13 +20,13 @@ use crate::client::protected::{curator_name, unique_bits};
 ///
 /// # The warning of a mismatch
 ///
-/// A lock or election logs "two holders are possible", with the node and the cure, if it lists a
+/// A lock or election logs "two holders are possible", with the node and the fix, if it finds a
 /// contender of another style or recipe, or an earlier sequential node with an unknown name. A
-/// client logs each of the two once for each path, for up to 32 paths. It judges by names alone, so
-/// ignore the warning if the node is your own data, if all contenders are `Lock`s or `Election`s of
-/// this crate, or if Kazoo has matching `extra_lock_patterns`. Silence proves nothing: a contender
-/// can miss nodes that come after its own, names that begin like queue items are skipped, and
-/// queues and semaphores of the wrong layout log nothing.
+/// client logs each of these two cases once for each path, for up to 32 paths. It judges by names
+/// alone, so ignore the warning if the node is your own data, if all contenders are `Lock`s or
+/// `Election`s of this crate, or if Kazoo has matching `extra_lock_patterns`. The absence of a
+/// warning proves nothing: a contender can miss nodes that come after its own, names that begin
+/// like queue items are skipped, and queues and semaphores of the wrong layout log nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum NameStyle {

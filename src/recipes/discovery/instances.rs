@@ -16,8 +16,8 @@ use crate::recipes::common::problem_log::ProblemLog;
 use crate::recipes::discovery::ServiceInstance;
 use crate::recipes::discovery::last_instances::LastInstances;
 
-/// The instances of a service in memory, kept up to date by a [`Cache`]. Reading them does not ask
-/// a server. This is Curator's `ServiceCache`.
+/// An in-memory list of the instances of a service, kept up to date by a [`Cache`]. Reading the
+/// list sends no request. This is Curator's `ServiceCache`.
 #[derive(Clone)]
 pub struct ServiceCache {
     cache: Cache,

@@ -33,7 +33,7 @@
 //! * Records have Curator's format, and are byte-identical to Curator's if names and addresses are
 //!   ASCII. Other characters are written as equivalent `\u` escapes. Nodes that are not records, or
 //!   that this client has no permission to read, are ignored, with
-//!   [one warning](crate::guide::monitoring#lasting-mistakes). Empty nodes cause no warning.
+//!   [one warning](crate::guide::monitoring#background-problems). Empty nodes cause no warning.
 //!
 //! # What it does not promise
 //! * That a listed instance is running. A process that has died is listed until its session

@@ -13,8 +13,8 @@ use crate::error::Result;
 use crate::recipes::discovery::failures::InstanceFailures;
 use crate::recipes::discovery::{ServiceCache, ServiceInstance};
 
-/// Picks an instance of a service, among those that are enabled and not down, without asking a
-/// server. This is Curator's `ServiceProvider`, with its `DownInstancePolicy`.
+/// Picks an instance of a service, among those that are enabled and not marked as down. Picking
+/// sends no request. This is Curator's `ServiceProvider`, with its `DownInstancePolicy`.
 ///
 /// A picker cannot know whether an instance responds. If an instance fails, report it with
 /// [`note_error`](Self::note_error), and the picker skips it for a while. Other pickers are not

@@ -7,9 +7,9 @@ use crate::error::{Error, Result};
 use crate::recipes::discovery::ServiceInstance;
 use crate::recipes::membership::persistent_node::KeptNode;
 
-/// An instance that is registered; returned by [`Discovery::register`](super::Discovery::register).
-/// Dropping it removes the instance in the background; [`unregister`](Self::unregister) also waits
-/// for the server to confirm it.
+/// A registered instance of a service, returned by
+/// [`Discovery::register`](super::Discovery::register). Dropping it removes the instance in the
+/// background; [`unregister`](Self::unregister) also waits for the server to confirm it.
 ///
 /// It also has the methods of a [`KeptNode`], which report whether it is listed
 /// ([`is_present`](KeptNode::is_present)) and how many times it was registered

@@ -86,7 +86,7 @@ pub struct Latch {
     worker: Worker,
 }
 
-/// Whether the listener of a leading [`Latch`] is called when the latch is closed.
+/// Whether a [`Latch`] calls its listener if it is closed while it is the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum CloseMode {
@@ -131,7 +131,7 @@ impl Latch {
         self.fence().is_some()
     }
 
-    /// Returns the fence of the leadership, or `None` if this candidate does not lead.
+    /// Returns the fencing token of the leadership, or `None` if this candidate does not lead.
     pub fn fence(&self) -> Option<i64> {
         let leadership = self.state.leadership.lock();
         leadership.as_ref().filter(|lead| lead.is_held()).map(|lead| lead.fence())

@@ -59,8 +59,9 @@ pub use observer::Observer;
 
 /// An election with one leader at a time.
 ///
-/// [`campaign`](Self::campaign) waits for the election and returns the [`Leadership`], which lasts
-/// until it is dropped or lost. The next leader is the candidate that has waited longest.
+/// [`campaign`](Self::campaign) waits until this candidate is elected, and returns the
+/// [`Leadership`], which lasts until it is dropped or lost. The next leader is the candidate that
+/// has waited longest.
 ///
 /// `campaign` waits up to the client's call timeout, 30 s by default, and then fails with
 /// [`RecipeError::TimedOut`]. To wait as long as it takes, call `campaign_timeout(Duration::MAX)`,
@@ -90,8 +91,8 @@ pub use observer::Observer;
 /// * That a leader stops when it has to. The leader must check its [`Leadership`]. That reports a
 ///   lost session before another candidate can be elected, but it reports a [deleted
 ///   node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused for longer than
-///   its session timeout may act once more. Protect what it writes with the [fence](Hold::fence) or
-///   the [transaction](Hold::transaction).
+///   its session timeout may act once more. Protect what it writes with the [fencing
+///   token](Hold::fence) or the [transaction](Hold::transaction).
 /// * That there is a leader at all times. During a handover, nobody leads.
 ///
 /// # Other clients

@@ -18,7 +18,7 @@ use crate::recipes::lock::queue::{Contender, LockQueue};
 use crate::recipes::lock::who_holds::{self, LockDecision};
 use crate::recipes::watch::try_recv::TryRecv;
 
-/// Reports the leader of an [`Election`](crate::recipes::Election), and every change.
+/// Reports the leader of an [`Election`](crate::recipes::Election), and every change of the leader.
 ///
 /// A change is a new leader, no leader, or a new value that the leader has
 /// [proclaimed](crate::recipes::election::Leadership::proclaim). The last change is always

@@ -17,7 +17,8 @@ use crate::recipes::lock::guard::Hold;
 /// A held lease.
 ///
 /// Unlike the guards of other recipes, it does not depend on a session, and dropping it does not
-/// release the lease. The lease runs until its end, or until you call [`release`](Self::release).
+/// release the lease. The lease lasts until it expires, or until you call
+/// [`release`](Self::release).
 #[derive(Debug)]
 #[must_use = "a lease is good only until its end"]
 pub struct HeldLease {
@@ -58,8 +59,8 @@ impl HeldLease {
         self.fence
     }
 
-    /// Renews the lease, with a new end and a new fence. Returns `None` if another process has
-    /// acquired it in the meantime, even with the same identifier.
+    /// Renews the lease, with a new end and a new fencing token. Returns `None` if another process
+    /// has acquired it in the meantime, even with the same identifier.
     ///
     /// Use the returned guard from now on: this one can no longer renew or release the lease.
     ///

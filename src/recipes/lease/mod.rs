@@ -10,7 +10,7 @@
 //!   session and process.
 //! * All times come from the clock of the ensemble's leader, which the reply to each write
 //!   contains. So a client with a wrong clock neither ends a lease early nor extends it.
-//! * Each holder has a larger [fence](HeldLease::fence) than every earlier one.
+//! * Each holder has a larger [fencing token](HeldLease::fence) than every earlier holder.
 //!
 //! # What they do not promise
 //! They are not first come, first served, and they do not protect against Kazoo clients with wrong
@@ -63,8 +63,9 @@ pub use multi::MultiLease;
 ///
 /// For a job that runs every hour, a lease of 70 minutes keeps the job on one host: that host
 /// renews the lease each time, and if it dies, one run is skipped. With a lease of 50 minutes, the
-/// first host to ask runs the job each time. The holder wins each of its own further attempts, so
-/// a scheduler that asks more often must [record the finished period](crate::guide::tasks::periodic).
+/// first host to ask runs the job each time. Every further attempt by the current holder succeeds
+/// too, so a scheduler that tries more than once per period must [record the finished
+/// period](crate::guide::tasks::periodic).
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -82,8 +83,8 @@ pub use multi::MultiLease;
 ///
 /// # What it does not promise
 /// * That there is only one holder at a time if Kazoo clients with wrong clocks take part, or if
-///   two processes have the same identifier: then the later process takes over. Their
-///   [fences](HeldLease::fence) differ.
+///   two processes have the same identifier: then the later process takes over. Their [fencing
+///   tokens](HeldLease::fence) differ.
 /// * That the holder notices if somebody deletes the lease's node. The lease is free at once.
 /// * That the clock of the ensemble's leader is right, or agrees with the next leader's clock.
 /// * That [`HeldLease::is_held`] is right after the machine was suspended: on some systems its
@@ -131,7 +132,7 @@ pub struct LeaseHolder {
     pub holder: String,
     /// The end of the lease, in seconds since the Unix epoch.
     pub end_s: i64,
-    /// The holder's fence.
+    /// The holder's fencing token.
     pub fence: i64,
 }
 

@@ -37,8 +37,8 @@ use crate::recipes::lock::queue::LockQueue;
 ///
 /// Use it for resources that only the lock protects. When the holder's session has expired, work
 /// that the holder began may still be running, in its process or on another machine. The delay
-/// gives that work time to end. (If the resource can compare [fences](Hold::fence), use those
-/// instead: they do not depend on time.)
+/// gives that work time to end. (If the resource can compare [fencing tokens](Hold::fence), use
+/// those instead: they do not depend on time.)
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -64,7 +64,7 @@ use crate::recipes::lock::queue::LockQueue;
 ///   session, a dead process, and a closed client (even if the guard was its last handle). The
 ///   waiter starts to measure the delay, by its own clock, when it sees that the holder is gone. So
 ///   clocks need not agree.
-/// * It is as fair as a [`Lock`], and its guards have fences.
+/// * It is as fair as a [`Lock`], and its guards have fencing tokens.
 ///
 /// # What it does not promise
 /// * To open as soon as the delay is over. If nobody was waiting when the holder failed, or the

@@ -18,13 +18,13 @@ use crate::recipes::lock::hand_over::SiblingHandle;
 use crate::recipes::lock::revocation::Revocation;
 use crate::recipes::lock::sequencer::Sequencer;
 
-/// What all guards have in common: whether the lock is still held, and its fence. The lease of a
-/// semaphore and the leadership of an election are guards too, so everything that this page says
-/// about locks also applies to them.
+/// What all guards have in common: whether the lock is still held, and its fencing token, which
+/// this crate calls the *fence*. The lease of a semaphore and the leadership of an election are
+/// guards too, so everything that this page says about locks also applies to them.
 ///
 /// Each guard stands for an ephemeral node, which belongs to a session. Dropping the guard deletes
-/// the node in the background; this is repeated until a server confirms it or the session ends. To
-/// wait for that, call the guard's own method (`release`, `resign`, …).
+/// the node in the background. The client retries the delete until a server confirms it or the
+/// session ends. To wait for that, call the guard's own method (`release`, `resign`, …).
 ///
 /// # What it does not promise
 /// * That the lock is still held a moment later. The session can expire at any time, and a process

@@ -22,8 +22,9 @@
 //! `acquire_timeout(Duration::MAX)`.
 //!
 //! # Fencing
-//! Pass the fence to the resource that the lock protects, and let the resource reject fences
-//! smaller than the largest it has seen. For writes to ZooKeeper itself, use [`Hold::transaction`].
+//! Each holder gets a fencing token, which this crate calls the *fence*. Pass it to the resource
+//! that the lock protects, and let the resource reject tokens smaller than the largest it has seen.
+//! For writes to ZooKeeper itself, use [`Hold::transaction`].
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -48,8 +49,8 @@
 //!   follow them directly.
 //! * If a lock is lost with its session, its guard reports the loss before another client can get
 //!   the lock, even if no server can be reached: see [`Hold`].
-//! * Each holder gets a [fence](Hold::fence) (a fencing token): a number larger than every earlier
-//!   holder's fence. [`Hold::sequencer`] turns the fence into text that another process can check.
+//! * Each holder gets a [fence](Hold::fence): a number larger than every earlier holder's fence.
+//!   [`Hold::sequencer`] turns the fence into text that another process can check.
 //!
 //! # What they do not promise
 //! A process that was paused for longer than its session timeout may take one more step before it

@@ -41,8 +41,8 @@ use crate::recipes::lock::read_write::{ReadLock, WriteLock};
 ///   deadline.
 /// * The same order for programs that see the paths through different chroots: those can block each
 ///   other until the deadline.
-/// * To notice that an operator has broken one lock during the wait for the next. Write through
-///   the guards' transactions, or check their fences.
+/// * To notice that an operator has broken one lock during the wait for the next. Write through the
+///   guards' transactions, or check their fencing tokens.
 #[derive(Clone, Default)]
 #[doc(alias = "InterProcessMultiLock")]
 pub struct MultiLock {

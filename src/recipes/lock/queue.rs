@@ -48,9 +48,9 @@ pub struct Contender {
     /// The session that the node belongs to. 0 without permission to read the node, since ZooKeeper
     /// 3.8.4 and 3.9.2.
     pub session_id: i64,
-    /// The [fence](crate::recipes::lock::Hold::fence) that the client has, or will have once it
-    /// holds the lock. (After a [`downgrade`](crate::recipes::WriteLock::downgrade) the actual
-    /// fence is smaller: it is still the write lock's fence.) 0 if the session is not known.
+    /// The [fencing token](crate::recipes::lock::Hold::fence) that the client has, or will have
+    /// once it holds the lock. (After a [`downgrade`](crate::recipes::WriteLock::downgrade) the
+    /// actual fence is smaller: it is still the write lock's fence.) 0 if the session is not known.
     pub fence: i64,
 }
 

@@ -26,9 +26,10 @@ use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 
 /// The shared side of a read-write lock: any number of readers can hold it while no writer does.
 ///
-/// Use it together with a [`WriteLock`] on the same path. First come, first served: a reader that
-/// came after a writer waits for it, even while other readers hold the lock. (A
-/// [`Lock`](crate::recipes::Lock) on this path keeps readers out too, but does not wait for them.)
+/// Use it together with a [`WriteLock`] on the same path. The lock is first come, first served: a
+/// reader that arrives after a writer waits for that writer, even while other readers hold the
+/// lock. (A [`Lock`](crate::recipes::Lock) on this path keeps readers out too, but does not wait
+/// for them.)
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -145,8 +146,9 @@ impl ReadLock {
 /// The exclusive side of a read-write lock: while a writer holds it, no other writer and no reader
 /// does.
 ///
-/// First come, first served, readers included. See [`ReadLock`] for the other side, the layout, and
-/// what is not promised. [`downgrade`](Self::downgrade) turns a held write lock into a read lock.
+/// Writers and readers together get the lock first come, first served. See [`ReadLock`] for the
+/// shared side, the layout, and what is not promised. [`downgrade`](Self::downgrade) turns a held
+/// write lock into a read lock.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -223,7 +225,7 @@ impl WriteLock {
     }
 
     /// Turns a held write lock into a read lock, without letting another writer in between. The
-    /// readers that wait behind it get the lock too. The fence stays the same.
+    /// readers that wait behind it get the lock too. The fencing token stays the same.
     ///
     /// # Errors
     /// * [`Error::Invalid`] if `guard` is not a write lock of this path. The guard is released.

@@ -33,7 +33,7 @@ pub(crate) const REVOKE: &[u8] = b"__REVOKE__";
 /// released. Returned by [`LockGuard::revocation`](crate::recipes::lock::LockGuard::revocation).
 ///
 /// This is only a request. The holder decides whether to release the lock, and a holder that does
-/// not listen keeps it.
+/// not check for requests keeps the lock.
 ///
 /// The guard's `should_stop` reports the request too, one round trip after the server's
 /// notification. For that, the client's [shared thread](crate::recipes#the-shared-thread) watches

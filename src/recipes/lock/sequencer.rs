@@ -25,8 +25,8 @@ use crate::recipes::common::target::Target;
 /// server rejects requests from former holders:
 ///
 /// * with [`check`](Self::check), if it has a ZooKeeper client;
-/// * without a client, if it remembers the largest [`fence`](Self::fence) that it has seen for the
-///   [`lock_path`](Self::lock_path), and rejects smaller ones;
+/// * without a client, if it remembers the largest fencing token ([`fence`](Self::fence)) that it
+///   has seen for the [`lock_path`](Self::lock_path), and rejects smaller ones;
 /// * with [`transaction`](Self::transaction), if the work is a write to ZooKeeper. Only a
 ///   transaction leaves no time between the check and the write.
 ///
@@ -76,8 +76,8 @@ impl Sequencer {
         Self { fence, czxid, path, deletion }
     }
 
-    /// Returns the holder's [fence](crate::recipes::lock::Hold::fence). Compare it only with fences
-    /// of the same [`lock_path`](Self::lock_path).
+    /// Returns the holder's [fencing token](crate::recipes::lock::Hold::fence). Compare it only
+    /// with tokens of the same [`lock_path`](Self::lock_path).
     pub fn fence(&self) -> i64 {
         self.fence
     }

@@ -15,9 +15,9 @@ use crate::recipes::cache::tree_cache::{Cache, CacheEvents};
 use crate::recipes::membership::member::{Identify, Member};
 use crate::recipes::watch::snapshot::NodeData;
 
-/// The members of a [`Party`](super::Party), a [`ShallowParty`](super::ShallowParty) or a
-/// [group](super::GroupMember) in memory, kept up to date by a [`Cache`]. Reading them does not ask
-/// a server.
+/// An in-memory list of the members of a [`Party`](super::Party), a
+/// [`ShallowParty`](super::ShallowParty) or a [group](super::GroupMember), kept up to date by a
+/// [`Cache`]. Reading the list sends no request.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

@@ -3,8 +3,8 @@
 //! | you need | use |
 //! |---|---|
 //! | a list of the processes that have joined | [`Party`] |
-//! | the same, in one round trip, with short identifiers | [`ShallowParty`] |
-//! | the same, with unique names and data that others read, such as an address | [`GroupMember`] |
+//! | a list of processes with short identifiers, read in one round trip | [`ShallowParty`] |
+//! | a list of processes with unique names, and data such as an address | [`GroupMember`] |
 //! | a live list of the members, with who joined and who left | [`MemberCache`], from [`Party::open_cache`] |
 //! | to divide a set of items among the processes | [`Partitioner`] |
 //! | one node of your own that exists as long as your process | [`PersistentNode`] |

@@ -19,7 +19,8 @@ use crate::recipes::membership::party_watch::PartyWatch;
 /// items in the background; [`release`](Self::release) waits for the servers.
 ///
 /// A share can be empty. So if you start a thread for each item, also wait with
-/// [`wait_change`](Self::wait_change), or your loop acquires empty shares without a pause.
+/// [`wait_change`](Self::wait_change), or else your loop spins, acquiring one empty share after
+/// another.
 #[must_use = "dropping the partition releases its items"]
 pub struct Partition<T> {
     session: Session,
@@ -114,8 +115,8 @@ impl<T> Partition<T> {
         self.held_items.iter().map(|(item, _)| item)
     }
 
-    /// Returns the items, sorted, each with its [`Hold`]: its fence, and transactions that succeed
-    /// only while the item is held.
+    /// Returns the items, sorted, each with its [`Hold`]: its fencing token, and transactions that
+    /// succeed only while the item is held.
     pub fn iter(&self) -> impl Iterator<Item = (&T, &Hold)> {
         self.held_items.iter().map(|(item, hold)| (item, hold))
     }

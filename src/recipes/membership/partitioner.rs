@@ -66,8 +66,8 @@ use crate::recipes::membership::persistent_node::KeptNode;
 ///   members, the n-th gets every m-th item, starting with the n-th. Text is sorted by its UTF-8
 ///   bytes. Kazoo does the same, so processes in both languages agree on the shares.
 /// * Each item has one owner at a time. A lock protects the item, and a [`Partition`] has each
-///   item's [fence](crate::recipes::lock::Hold::fence), which is larger than every earlier owner's
-///   fence.
+///   item's [fencing token](crate::recipes::lock::Hold::fence), which is larger than every earlier
+///   owner's token.
 /// * When a member joins, leaves or dies, the state of every partition becomes
 ///   [`Release`](crate::recipes::membership::PartitionState::Release): release the partition, and
 ///   acquire a new share. If a session expires, its member joins again automatically.
@@ -77,9 +77,9 @@ use crate::recipes::membership::persistent_node::KeptNode;
 ///   owner, and a member that does not release its old share keeps others waiting.
 /// * That anybody gets a share if the members disagree on the items, or if two of them have the
 ///   same identifier. Then they wait for each other, and log
-///   [a warning](crate::guide::monitoring#lasting-mistakes) after a minute.
+///   [a warning](crate::guide::monitoring#background-problems) after a minute.
 /// * To stop a [paused process](crate::recipes#what-no-recipe-can-promise). It may act once more as
-///   the owner before it notices the loss. Its fence is smaller than the new owner's.
+///   the owner before it notices the loss. Its fencing token is smaller than the new owner's.
 ///
 /// # Rolling deployments
 /// **Each join and each leave stops the work on all items**, also on those that keep their owner.

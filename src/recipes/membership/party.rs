@@ -120,11 +120,11 @@ pub struct Party {
     identifier: Arc<[u8]>,
 }
 
-/// A party whose members have their identifiers in the names of their nodes, so that one round trip
-/// lists them. This is Kazoo's `ShallowParty`.
+/// A party whose members have their identifiers in the names of their nodes, so that listing the
+/// members takes only one round trip. This is Kazoo's `ShallowParty`.
 ///
-/// Promises the same as [`Party`]. Every child of its node counts as a member, even if another
-/// program created it.
+/// It makes the same promises as [`Party`]. Every child of its node counts as a member, even if
+/// another program created it.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -230,8 +230,8 @@ pub(crate) fn identifier_in(name: &str) -> &str {
     name.split_once('-').map_or(name, |(_, identifier)| identifier)
 }
 
-/// A member that has joined. Dropping it leaves in the background; [`leave`](Self::leave) also
-/// waits for the server to confirm it.
+/// A member that has joined a party or a group. Dropping it removes the member in the background;
+/// [`leave`](Self::leave) also waits for the server to confirm it.
 ///
 /// It also has the methods of a [`KeptNode`], which report whether the member is listed
 /// ([`is_present`](KeptNode::is_present)) and how many times it has joined

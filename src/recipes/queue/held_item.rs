@@ -30,8 +30,8 @@ use crate::recipes::queue::reader::name_cache::{ListingId, NameCachePool};
 /// An item of a [`LockingQueue`](super::LockingQueue) that this process holds.
 ///
 /// Call [`consume`](Self::consume) when the work is done. Dropping the `HeldItem` returns the item
-/// to the queue in the background; this is repeated until a server confirms it or the session ends.
-/// [`release`](Self::release) does the same and waits.
+/// to the queue in the background. The client retries that until a server confirms it or the
+/// session ends. [`release`](Self::release) does the same, and waits for the confirmation.
 ///
 /// # How a lost hold is noticed
 /// Every transaction of the hold fails if the item was changed, or if somebody has deleted the

@@ -10,8 +10,9 @@ use crate::recipes::common::clock;
 /// An item of a [`Queue`](super::Queue) or a [`LockingQueue`](super::LockingQueue).
 ///
 /// Text and bytes convert to items: `queue.put("resize 7.png")`. Depending on the queue's
-/// [kind](super::QueueKind), an item can also have a priority, a time or an id. A put fails with
-/// [`Error::Invalid`](crate::Error::Invalid) if the kind does not allow it.
+/// [kind](super::QueueKind), an item can also have a priority, a due time or an id. A put fails
+/// with [`Error::Invalid`](crate::Error::Invalid) if the item has a property that the kind does not
+/// allow.
 ///
 /// ```
 /// use zookeeper_blocking::recipes::queue::Item;
@@ -80,7 +81,8 @@ impl<D: Into<Vec<u8>>> From<D> for Item {
 /// What a queue's `put` accepts: everything that converts to an [`Item`], and also borrowed or
 /// shared bytes such as a `&Vec<u8>`, a `&String` or an `Arc<[u8]>`, which it copies.
 ///
-/// The compiler infers `Via`. It only keeps the two kinds of implementations apart.
+/// The compiler infers the type parameter `Via`, which only keeps the two kinds of implementations
+/// apart.
 pub trait IntoItem<Via> {
     /// Converts the value.
     fn into_item(self) -> Item;

@@ -45,9 +45,9 @@ use crate::recipes::queue::store::ItemStore;
 ///   `take` fails with an unknown outcome. A [`LockingQueue`](super::LockingQueue) keeps items
 ///   until they have been processed.
 /// * Equal shares for the consumers. While the queue is empty, each put wakes all waiting
-///   consumers, and the nearest consumer may get every item. While items wait, a consumer that
-///   keeps losing the race for the first item
-///   [makes the others pause](crate::recipes#races-and-turns).
+///   consumers, and the consumer with the shortest round trip to the servers may get every item.
+///   While items wait, a consumer that keeps losing the race for the first item [makes the others
+///   pause](crate::recipes#races-and-turns).
 /// * To notice in every case that the queue's node is deleted and created again during a call; see
 ///   [deleting a queue](super#deleting-a-queue-that-is-in-use).
 /// * Unlimited length: the list of the items must fit into one reply. With millions of

@@ -22,7 +22,8 @@ use crate::recipes::watch::node_watch::DataWatch;
 use crate::recipes::watch::snapshot::{Data, Mark, NodeData};
 use crate::recipes::watch::subscription::Subscription;
 
-/// A setting in one node, kept up to date in memory, and parsed as a type of your program.
+/// A setting that is stored in one node, parsed into a type of your own, and kept up to date in
+/// memory.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -46,7 +47,7 @@ use crate::recipes::watch::subscription::Subscription;
 ///   value always arrives, even if the session expires in between.
 /// * If the node is deleted, or your parser rejects its data or panics, the last good value stays,
 ///   and [`problem`](Self::problem) returns what is wrong. The client also logs
-///   [a warning](crate::guide::monitoring#lasting-mistakes).
+///   [a warning](crate::guide::monitoring#background-problems).
 /// * Once the client has noticed an outage, [`is_fresh`](Self::is_fresh) returns false and
 ///   `problem` returns a problem, until the node has been compared again.
 ///
@@ -99,7 +100,7 @@ struct CurrentValue<T> {
 /// A callback of `on_change`. It is `None` while it runs, and after its subscription has ended.
 type ChangeListener<T> = Mutex<Option<Box<dyn FnMut(&Arc<T>) + Send>>>;
 
-/// Why a [`Configuration`] does not have the value that is in the node now.
+/// Why a [`Configuration`] does not hold the node's current value.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigurationProblem {

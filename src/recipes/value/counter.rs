@@ -14,7 +14,7 @@ use crate::recipes::common::python_number;
 use crate::recipes::value::additions::Additions;
 use crate::recipes::value::atomic::{AtomicValue, Change};
 
-/// A number that many processes count up and down. This is Kazoo's `Counter` and Curator's
+/// A number that many processes increment and decrement. This is Kazoo's `Counter` and Curator's
 /// `DistributedAtomicLong`.
 ///
 /// The number is an `i64`, `i32` or `f64`. It is stored as text, or in Curator's format (see
@@ -77,10 +77,10 @@ struct NumberFormat<N> {
     decode: fn(&[u8]) -> Option<N>,
 }
 
-/// The numbers that a [`Counter`] can count: `i32`, `i64`, `f64`.
+/// The number types that a [`Counter`] supports: `i32`, `i64`, `f64`.
 pub trait Number: sealed::Number {}
 
-/// The numbers that Curator has a format for: `i32`, `i64`.
+/// The number types for which Curator has a format: `i32`, `i64`.
 pub trait BinaryNumber: Number + sealed::Binary {}
 
 mod sealed {

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// A callback that was registered with `on_change`. Dropping this removes the callback, but does
-/// not interrupt a call that is running.
+/// A callback that was registered with `on_change`. Dropping the subscription removes the callback,
+/// but does not interrupt a call that is running.
 #[must_use = "dropping it removes the callback"]
 pub struct Subscription {
     unsubscribe: Box<dyn Fn() + Send + Sync>,

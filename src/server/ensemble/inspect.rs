@@ -48,7 +48,7 @@ pub struct MemberInfo {
     pub isolated: bool,
 }
 
-/// A node, as the server has it.
+/// A node, as the server stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeInfo {

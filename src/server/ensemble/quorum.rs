@@ -16,7 +16,8 @@ use crate::server::settings::{Result, ServerError};
 use crate::server::transaction::Transaction;
 use crate::server::watches::{ConnectionId, WatchTable};
 
-/// How a member lags. It answers reads from old data, and its watches fire late.
+/// How a member lags behind the leader. A lagging member answers reads from old data, and its
+/// watches fire late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Lag {

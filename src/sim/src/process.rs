@@ -19,10 +19,11 @@ type MainFunction = Arc<dyn Fn() + Send + Sync>;
 
 static MAIN_FUNCTIONS: Mutex<BTreeMap<ProcessId, MainFunction>> = Mutex::new(BTreeMap::new());
 
-/// A simulated process on a machine of its own. It prints as its name.
+/// A simulated process on a machine of its own. Its `Display` form is its name.
 ///
-/// A fault with a duration returns at once, and ends by itself or by
-/// [`Sim::heal`](crate::Sim::heal). Durations are in true time. `Duration::MAX` lasts until
+/// A method that injects a fault for a duration returns at once. The fault ends after that
+/// duration, or earlier if you call [`Sim::heal`](crate::Sim::heal). Durations are measured on the
+/// simulation's true clock, not on the process's clock. A fault with `Duration::MAX` lasts until
 /// `Sim::heal`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Process(ProcessId);

@@ -50,8 +50,9 @@ pub(crate) fn check_invariants() {
 
 /// The running simulation. Any of its threads may use it.
 ///
-/// The scenario's own thread, and the threads that it spawns, have no faults and a true clock. The
-/// seed ends when the scenario returns, even if other threads still run.
+/// The scenario's own thread, and the threads that it spawns, are not affected by faults, and their
+/// clock is always correct. The run of a seed ends when the scenario returns, even if other threads
+/// still run.
 ///
 /// Without faults, a message takes at most 20 ms, and a thread may lose the CPU for up to 5 ms at
 /// each call. The seed chooses how often that happens.

@@ -106,7 +106,7 @@ impl Client {
     }
 }
 
-/// A [walk](Client::walk) through a subtree that has not started yet. Set its options, then iterate
+/// A [walk](Client::walk) through a subtree. It has not started yet: set its options, then iterate
 /// over it.
 #[derive(Clone, Debug)]
 #[must_use = "a walk reads nothing until it is iterated over"]

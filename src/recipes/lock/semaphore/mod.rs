@@ -192,12 +192,13 @@ impl Semaphore {
     ///
     /// Callers take their leases one after the other, so this call waits about three round trips
     /// for each earlier caller. If one of them does not finish within about 1 s, the free leases
-    /// count as reserved for it: it [waits for several leases](Self::acquire_many), is very far
-    /// away, or has died and still has its session.
+    /// count as reserved for it: it [waits for several leases](Self::acquire_many), has a very long
+    /// round trip to the servers, or has died and its session has not expired yet.
     ///
-    /// `None` can also mean that the line would take more than half of the remaining call timeout,
-    /// as judged by this caller's round trip. That happens under overload, or to a far caller with a
-    /// short timeout. To shed load sooner, use a [shorter timeout](Client::with_timeout).
+    /// `None` can also mean that waiting for the earlier callers would take more than half of the
+    /// remaining call timeout, as estimated from this caller's round trip. That happens under
+    /// overload, or to a caller with a long round trip and a short timeout. To shed load sooner,
+    /// use a [shorter timeout](Client::with_timeout).
     ///
     /// # Errors
     /// See [`acquire`](Self::acquire). Under overload, a timeout of only a few dozen round trips can
@@ -212,8 +213,8 @@ impl Semaphore {
     ///
     /// # Errors
     /// The errors of [`acquire`](Self::acquire), and [`Error::Invalid`] if `count` is 0 or above
-    /// the maximum. If the handle follows a stored maximum, a larger `count` is no error: the call
-    /// waits until the maximum is raised.
+    /// the maximum. If the handle follows a stored maximum, a larger `count` is not an error: the
+    /// call waits until the maximum is raised.
     pub fn acquire_many(&self, count: u32) -> Result<Vec<SemaphoreGuard>> {
         self.acquire_until(count, self.target.deadline(), "acquire_many")
     }
@@ -645,7 +646,7 @@ impl fmt::Debug for Semaphore {
 /// A held lease of a [`Semaphore`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
 ///
 /// Dropping it releases the lease in the background; [`release`](Self::release) waits for the
-/// server. Its fence is larger than every earlier lease's fence.
+/// server. Its fencing token is larger than the token of every earlier lease.
 #[derive(Debug)]
 #[must_use = "dropping the guard releases the lease"]
 pub struct SemaphoreGuard(Hold);

@@ -26,9 +26,8 @@ use crate::recipes::queue::{LockingQueue, Queue};
 /// A thread that calls a handler with each item of a queue, one after the other, or a pool of such
 /// threads.
 ///
-/// Create one with [`LockingQueue::consumer`] or
-/// [`Queue::consumer`], and a pool with their
-/// [`consumer_pool`](LockingQueue::consumer_pool).
+/// Create one with [`LockingQueue::consumer`] or [`Queue::consumer`], and a pool with either
+/// queue's [`consumer_pool`](LockingQueue::consumer_pool).
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -84,8 +83,8 @@ use crate::recipes::queue::{LockingQueue, Queue};
 ///   the items behind an item that was passed or could not be removed.
 /// * While no item succeeds, all retries share one more backoff: a quarter of the time that the
 ///   failures have lasted, up to 30 s. So each of N failing items in an otherwise idle queue may
-///   wait N times 30 s, or about twice that beside newer failures, which get more retries. Any
-///   success ends that backoff, and new items do not wait for it.
+///   wait N times 30 s, or about twice as long if newer items fail too, because those get more
+///   retries. Any success ends that backoff, and new items do not wait for it.
 /// * Retries that fail take about half of the threads' time at most.
 ///
 /// # Removing an item that keeps failing
@@ -172,8 +171,8 @@ impl<I: 'static> ConsumerBuilder<I> {
     }
 
     /// Sets a function that is called with each error, on the consumer's threads, one call at a
-    /// time. By default errors are logged as warnings, but a queue or items that cannot be read
-    /// only [once](crate::guide::monitoring#lasting-mistakes).
+    /// time. By default, errors are logged as warnings. If the queue or its items cannot be read,
+    /// that is logged only [once](crate::guide::monitoring#background-problems).
     pub fn on_error(mut self, on_error: impl FnMut(&ConsumerError) + Send + 'static) -> Self {
         self.on_error = Some(Box::new(on_error));
         self

@@ -88,7 +88,7 @@ pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
 /// Runs several scenarios, and returns the results. For one scenario in a test, [`check`] is
 /// shorter.
 ///
-/// Of `n` scenarios, seed `s` goes to number `s % n`.
+/// With `n` scenarios, seed `s` runs the scenario with the index `s % n`.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Runner {
@@ -189,7 +189,7 @@ impl Runner {
     ///
     /// # Errors
     /// If a setting is invalid, the self-test fails, or the program cannot be started again. A seed
-    /// that fails is no error: see [`Report::failures`].
+    /// that fails is not an error: see [`Report::failures`].
     pub fn run(&self, scenarios: &[Scenario<'_>]) -> io::Result<Report> {
         if thread_mode::is_simulated() {
             return Err(invalid_input("a simulation cannot start another one".into()));
