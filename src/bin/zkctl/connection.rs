@@ -57,8 +57,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "SIZE", value_parser = buffer_size, env = max_buffer::VARIABLE, hide_env = true)]
     pub(crate) max_buffer: Option<usize>,
 
-    /// Also use a server that is cut off from its ensemble; it only answers reads. This is no
-    /// guard against writes: see --no-writes
+    /// Also use a server that is cut off from its ensemble; it only answers reads. This option does
+    /// not prevent writes: see --no-writes
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 

@@ -34,18 +34,19 @@ pub(crate) const INTRODUCTION: &str = "\
 {about}
 
 Examples:
-  zkctl -z zk1:2181 ls /                  list the top nodes of these servers
-  zkctl set -c /app/colour red            write a node, or create it
-  zkctl get /app/colour                   read it
+  zkctl -z zk1:2181 ls /                  list the top-level nodes of a server
+  zkctl set -c /app/colour red            write a node, creating it if needed
+  zkctl get /app/colour                   print the node's data
   zkctl export /app >app.jsonl            back up a subtree
   zkctl lock /locks/job -- ./job.sh       run one job at a time
 
 {usage-heading} {usage}";
 
 pub(crate) const EXIT_CODES: &str = "\
-Exit codes: 0 success; 1 no (exists, diff, lock -n ...); 2 wrong arguments; 3 no such node;
-4 node exists; 5 node has children; 6 version differs; 7 not allowed; 8 no connection;
-9 session expired; 10 the server cannot do this; 11 quota; 124 lock lost; 125 zkctl failed.";
+Exit codes: 0 success; 1 the answer is no (exists, diff, lock -n ...); 2 wrong arguments;
+3 no such node; 4 node exists; 5 node has children; 6 version differs; 7 not allowed;
+8 no connection; 9 session expired; 10 the server cannot do this; 11 quota exceeded;
+124 lock lost; 125 zkctl failed.";
 
 pub(crate) const SETTINGS: &str = "\
 Environment:
@@ -53,13 +54,13 @@ Environment:
   ZKCTL_AUTH      credentials, as in the file of --auth-file
   ZKCTL_CA_PASSWORD, ZKCTL_CERT_PASSWORD, ZKCTL_KEY_PASSWORD
                   the passwords for --ca, --cert and --key, unless an option or the profile names
-                  a password file. Of such a file, the first line is the password
+                  a password file. The first line of such a file is the password
   ZKCTL_NO_WRITES as --no-writes, unless it is empty, 0, false, no or off
   ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_MAX_BUFFER, ZKCTL_JAAS, ZKCTL_LOG
                   as --profile, --timeout, --max-buffer, --jaas and --log
 
-Profiles are in zkctl/config.toml in $XDG_CONFIG_HOME or ~/.config. ZKCTL_CONNECT overrides the
-servers of the default one. Their settings are named like the options:
+Profiles are defined in zkctl/config.toml in $XDG_CONFIG_HOME or ~/.config. ZKCTL_CONNECT overrides
+the servers of the default profile. The settings of a profile are named like the options:
   default = \"staging\"
   [profile.staging]
   connect = \"zk1.staging:2181,zk2.staging:2181\"
@@ -69,12 +70,14 @@ servers of the default one. Their settings are named like the options:
   max_buffer = \"10M\"
   no_writes = true
 
-A profile's credentials go only to the hosts and ports of its `connect`, under any name of their
-addresses. Every address of every server in use must be one of them; all loopback addresses count
-as one. no_writes holds as soon as one address is, also without the profile; a second profile with
-no_writes = false may write there. A relative path is looked for in the working directory, then
-beside config.toml. Files with settings may have up to 16 MiB.
+A profile's credentials are sent only to the hosts and ports in its `connect`, or to other names for
+the same addresses. Every address of every server in use must belong to the profile; all loopback
+addresses count as one address. no_writes applies as soon as one address in use belongs to the
+profile, even if you have not selected that profile. A second profile with no_writes = false may
+still write to those servers. A relative path is looked up in the working directory, and then in
+the directory of config.toml. A file with settings may be up to 16 MiB in size.
 
-A signal that is ignored at the start, as under nohup, stays ignored, also in the commands that
-zkctl runs. Without /proc, that holds only for SIGHUP. If both SIGINT and SIGQUIT are ignored, as
-after & in a script, they still end zkctl. With /proc, an ignored SIGCHLD is reset.";
+A signal that is ignored when zkctl starts, as under nohup, stays ignored, both in zkctl and in the
+commands that it runs. On systems without /proc, that applies only to SIGHUP. If both SIGINT and
+SIGQUIT are ignored, as after & in a script, they still end zkctl. On systems with /proc, an ignored
+SIGCHLD is reset.";

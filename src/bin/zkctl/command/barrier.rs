@@ -8,7 +8,7 @@ use crate::contender::{WaitArgs, identifier};
 use crate::context::Context;
 use crate::failure::Failure;
 
-/// Hold up other processes, or start together with them
+/// Block other processes at a barrier, or start together with them
 ///
 /// The nodes are those of Kazoo and of Curator.
 #[derive(Args, Debug)]

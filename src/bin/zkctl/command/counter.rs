@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::style::Style;
 
-/// Count, and print the number
+/// Update a shared counter, and print its value
 ///
 /// Each addition is made once. A node that does not exist counts as 0 and is created.
 #[derive(Args, Debug)]

@@ -59,12 +59,13 @@ use crate::transfer::{
 /// the server, so a typo such as wrold:anyone:r stops it only at that node.
 ///
 /// zknode.exclude collects the patterns that copies to the directory have left out, up to 10,000.
-/// They hold for each later copy from or to any part of it. Add the files that are no nodes, such as
-/// README.md; write :(glob) before a pattern with **, [^ or a backslash. To include a node again,
-/// delete its lines (a whole path has two), and copy to the directory before you mirror from it.
-/// If the directory has a file for such a node, and its data differs, a copy to it names the file
-/// as outdated, unless --exclude leaves it out too. The file is neither written nor restored. In a
-/// checkout of git, hg or svn it may be a placeholder, so the exit code is 0; elsewhere it is 4.
+/// They hold for each later copy from or to any part of it. Add the files that are not nodes, such
+/// as README.md; write :(glob) before a pattern with **, [^ or a backslash. To include a node
+/// again, delete its lines (a whole path has two), and copy to the directory before you mirror from
+/// it. If the directory has a file for such a node, and its data differs, a copy to it names the
+/// file as outdated, unless --exclude leaves it out too. The file is neither written nor restored.
+/// In a checkout of git, hg or svn it may be a placeholder, so the exit code is 0; elsewhere the
+/// exit code is 4.
 ///
 /// Each pattern is tried on each node, so prefer a wildcard to thousands of paths. Up to 400 large
 /// nodes of each side may be in memory at once. A copy that changes more than 256 files and

@@ -27,7 +27,7 @@ pub(crate) struct Elect {
     /// The election: a node that nothing else uses
     path: String,
 
-    /// The programs that take part, beside other zkctl: Kazoo's Election or Curator's LeaderLatch
+    /// Which programs take part, other than zkctl: Kazoo's Election or Curator's LeaderLatch
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::transfer::{Location, Purpose, SelectionArgs, export};
 
-/// Write a subtree to stdout, from which `import` creates it again
+/// Write a subtree to stdout, in a format that `import` can restore
 ///
 /// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
 /// its ACL unless everybody may do everything, and the number of its next sequential child
@@ -17,7 +17,7 @@ use crate::transfer::{Location, Purpose, SelectionArgs, export};
 ///
 /// Ephemeral nodes and quotas are left out, with a note. Servers do not tell which nodes are
 /// containers or have a TTL, so they are exported like others. Versions and times are not kept. A
-/// node may have 90 MiB. An export is no snapshot: nodes may change while it runs.
+/// node may have 90 MiB. An export is not a snapshot: nodes may change while it runs.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub(crate) struct Export {

@@ -38,7 +38,7 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "N", conflicts_with = "shared")]
     max_leases: Option<u32>,
 
-    /// The programs that take part, beside other zkctl
+    /// Which programs take part, other than zkctl
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 

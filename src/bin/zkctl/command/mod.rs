@@ -168,40 +168,40 @@ impl Command {
 /// fit in 80 columns.
 pub(crate) const GROUPS: &str = "\
 Data:
-  ls       the children of a node         get      the data of a node
-  stat     the metadata of a node         exists   whether a node exists
-  create   create a node                  set      write the data of a node
-  rm       delete a node, or a subtree    edit     change the data in an editor
-  wait     until a node exists, changes   acl      who may do what with a node
+  ls       list a node's children         get      print a node's data
+  stat     print a node's metadata        exists   test whether a node exists
+  create   create a node                  set      write a node's data
+  rm       delete a node or a subtree     edit     change the data in an editor
+  wait     wait for a node or a change    acl      show or change permissions
 
 Subtrees:
-  tree     draw a subtree                 find     nodes that meet conditions
-  grep     the data that matches a regex  du       which part has the most data
-  cp       copy, also to other servers    mirror   make a subtree like another
+  tree     draw a subtree                 find     find nodes by conditions
+  grep     search the data with a regex   du       show the size of each subtree
+  cp       copy, even between ensembles   mirror   make a subtree match another
   export   back up a subtree              import   restore an export
-  diff     how two subtrees differ        quota    how large a subtree may be
+  diff     compare two subtrees           quota    show or change size limits
   mv       move or rename a subtree
 
 Scripts:
-  batch    many commands in one session   txn      all of several writes or none
-  env      the data as environment        zkcli    a script for zkCli.sh
+  batch    run commands in one session    txn      run writes as one transaction
+  env      pass data as env variables     zkcli    run a zkCli.sh script
 
 Coordination:
   lock     run a command under a lock     elect    run a command as the leader
-  queue    hand work to other processes   barrier  start together with others
-  counter  count together                 party    which processes are there
-  watch    print changes, react to them   service  register or find a service
+  queue    hand work to other processes   barrier  wait for other processes
+  counter  update a shared counter        party    join a group, or list it
+  watch    print or react to changes      service  register or find a service
 
 Operations:
-  status   which servers are ill or slow  owner    who holds a lock or a node
-  config   the servers of the ensemble    reconfig change them
-  4lw      ask each server directly       sync     until a server is up to date
-  whoami   who the servers say you are    bench    how fast reads and writes are
-  serve    a server for tests, without Java
+  status   check each server's health     owner    show who owns a lock or node
+  config   list the ensemble's servers    reconfig change the ensemble's servers
+  4lw      send a four-letter word        sync     let the server catch up
+  whoami   show who you are logged in as  bench    benchmark reads and writes
+  serve    run a server for tests, without Java
 
 At the terminal:
-  ui       the tree, nodes and servers    shell    type commands
-  man      the manual pages               completions  for the Tab key";
+  ui       browse nodes and servers       shell    type commands interactively
+  man      write the manual pages         completions  set up Tab completion";
 
 #[cfg(test)]
 mod tests {

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::keep_alive;
 use crate::output::Hex;
 
-/// Show which processes are there, and be one of them
+/// List the live processes of a group, or join the group
 #[derive(Args, Debug)]
 pub(crate) struct Party {
     #[command(subcommand)]
@@ -46,7 +46,7 @@ struct PartyArgs {
     /// The party: a node that nothing else uses
     path: String,
 
-    /// The programs that take part, beside other zkctl
+    /// Which programs take part, other than zkctl
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 }

@@ -84,7 +84,7 @@ struct QueueArgs {
     /// The queue: a node that nothing else uses
     path: String,
 
-    /// The programs that take part, beside other zkctl
+    /// Which programs take part, other than zkctl
     #[arg(long, value_enum, default_value_t)]
     style: Style,
 

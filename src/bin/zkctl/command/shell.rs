@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::shell::{self, ScriptKind};
 use crate::{script, zkcli};
 
-/// Type commands, with a history, relative paths, and completion by Tab
+/// Type commands interactively, with a history, relative paths and Tab completion
 ///
 /// Ctrl-C ends a command that runs. The session outlasts `watch`. Ctrl-C on `wait` ends the
 /// session, which deletes its ephemeral nodes, and so may Ctrl-C on other commands.

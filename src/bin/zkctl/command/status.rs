@@ -5,13 +5,13 @@ use crate::failure::Failure;
 use crate::output::{Row, or_dash};
 use crate::servers::{DEFAULT_MAX_BEHIND, Server, ServerState};
 
-/// Show how each server is, and exit with 1 if something is wrong
+/// Show the health of each server, and exit with 1 if something is wrong
 ///
-/// Wrong are servers that do not answer, that do not serve, or that are far behind the others.
-/// BEHIND counts transactions. LATENCY is how long a server takes to answer just now, in
-/// milliseconds: the average and the maximum of twenty questions. A slow server is not counted as
-/// wrong, so look there. `zkctl bench --each` measures reads and writes too. Give the servers of
-/// one ensemble; for others, run it again.
+/// A server counts as unhealthy if it does not answer, does not serve clients, or lags well behind
+/// the others. BEHIND counts transactions. LATENCY is how long a server takes to answer just now,
+/// in milliseconds: the average and the maximum of twenty requests. A slow server does not count as
+/// unhealthy, so check that column yourself. `zkctl bench --each` measures reads and writes too.
+/// Give the servers of one ensemble; for others, run it again.
 #[derive(Args, Debug)]
 pub(crate) struct Status {
     /// Ask all servers of the ensemble's configuration, instead of those of the connect string

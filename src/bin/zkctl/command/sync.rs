@@ -3,7 +3,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 
-/// Wait until the server has all that was written before this command
+/// Wait until the server has applied everything that was written before this command
 ///
 /// Afterwards, a line of the same script reads at least what the other servers had by now.
 #[derive(Args, Debug)]

@@ -10,7 +10,7 @@ use crate::input::{DataArgs, max_data};
 use crate::script;
 use crate::text_file::Lines;
 
-/// Write several nodes at once, or none of them
+/// Apply several writes as one transaction: all of them or none
 ///
 /// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION]
 /// PATH, check PATH VERSION. All of them are one request, which may have 1 MiB unless --max-buffer

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::servers::AdminArgs;
 use crate::{text_file, ui};
 
-/// Show the tree, the nodes and the servers on the whole terminal
+/// Browse the tree, the nodes and the servers in a full-screen view
 ///
 /// All keys are on the screen; others, such as ? and j, or q in the results of a search, do nothing.
 /// Changes light up when they happen. Nothing is written without a question, and with --no-writes
