@@ -328,7 +328,8 @@ impl fmt::Debug for Election {
     }
 }
 
-/// The leadership of an [`Election`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
+/// The leadership of an [`Election`]. [`Hold`] documents its state (`is_held`, …) and its fencing
+/// token (`fence`).
 ///
 /// Dropping it resigns in the background; [`resign`](Self::resign) waits for the server.
 #[derive(Debug)]

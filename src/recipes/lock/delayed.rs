@@ -274,7 +274,8 @@ impl DelayedLock {
     }
 }
 
-/// A held [`DelayedLock`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
+/// A held [`DelayedLock`]. [`Hold`] documents its state (`is_held`, …) and its fencing token
+/// (`fence`).
 ///
 /// Dropping it releases the lock in the background, with no delay for the next holder;
 /// [`release`](Self::release) waits for the server.

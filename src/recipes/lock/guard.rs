@@ -297,8 +297,8 @@ impl fmt::Debug for Hold {
 }
 
 /// A held [`Lock`](crate::recipes::Lock), [`ReadLock`](crate::recipes::ReadLock) or
-/// [`WriteLock`](crate::recipes::WriteLock). Its state (`is_held`, `fence`, …) is documented at
-/// [`Hold`].
+/// [`WriteLock`](crate::recipes::WriteLock). [`Hold`] documents its state (`is_held`, …) and its
+/// fencing token (`fence`).
 ///
 /// Dropping it releases the lock in the background; [`release`](Self::release) waits for the
 /// server.

@@ -118,7 +118,8 @@ impl ReentrantLock {
     }
 }
 
-/// A guard of a [`ReentrantLock`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
+/// A guard of a [`ReentrantLock`]. [`Hold`] documents its state (`is_held`, …) and its fencing
+/// token (`fence`).
 ///
 /// Dropping the thread's last guard releases the lock in the background. A guard cannot leave its
 /// thread:

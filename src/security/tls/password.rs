@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use crate::secret::Secret;
 use crate::text::{self, TextError};
 
-/// The password of a store or of an encrypted key, for [`Tls`](crate::Tls). Create it from text,
-/// from bytes or from a [`Secret`], or let the client read it from a [file](Self::file).
+/// The password of a key store, a trust store or an encrypted key, for [`Tls`](crate::Tls). Create
+/// it from text, from bytes or from a [`Secret`], or let the client read it from a
+/// [file](Self::file).
 ///
 /// It may have up to 1,024 bytes. An empty password is the same as no password. A PKCS12 store may
 /// encode the empty password as OpenSSL does, or as Windows, .NET and Bouncy Castle do.

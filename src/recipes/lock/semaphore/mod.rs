@@ -643,7 +643,8 @@ impl fmt::Debug for Semaphore {
     }
 }
 
-/// A held lease of a [`Semaphore`]. Its state (`is_held`, `fence`, …) is documented at [`Hold`].
+/// A held lease of a [`Semaphore`]. [`Hold`] documents its state (`is_held`, …) and its fencing
+/// token (`fence`).
 ///
 /// Dropping it releases the lease in the background; [`release`](Self::release) waits for the
 /// server. Its fencing token is larger than the token of every earlier lease.
