@@ -9,7 +9,7 @@ use crate::output::{Node, format_stat, hex_dump};
 use crate::request::{Request, Submit};
 use crate::zkcli::WatchArgs;
 
-/// Write the data of a node to stdout, exactly as it is stored
+/// Write the data of a node to stdout, byte by byte as it is
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Get {
     /// The node
