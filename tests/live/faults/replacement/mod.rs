@@ -28,10 +28,20 @@ fn client_address_is_found_in_each_form_of_a_member() {
         ("server.1=zk1:2888:3888:observer;0.0.0.0:2181", Some("zk1:2181")),
         ("server.1=[fd00::1]:2888:3888:participant;[0:0:0:0:0:0:0:0]:2181", Some("[fd00::1]:2181")),
         ("server.1=zk1:2888:3888:participant", None),
-        ("version=100000000", None),
+        ("server.1=a:2888:3888|b:2888:3888:participant;0.0.0.0:2181", Some("b:2181")),
+        ("server.1=0.0.0.0:2888:3888:participant;0.0.0.0:2181", None),
     ] {
         assert_eq!(client_address(line).as_deref(), address, "{line}");
     }
+}
+
+#[test]
+fn list_is_used_only_if_each_member_has_an_address() {
+    let first = "server.1=a:2888:3888:participant;0.0.0.0:2181";
+    let addresses = |second| client_addresses(&format!("{first}\n{second}\nversion=100000000"));
+    let complete = addresses("server.2=b:2888:3888:participant;0.0.0.0:2181");
+    assert_eq!(complete.as_deref(), Some("a:2181,b:2181"));
+    assert_eq!(addresses("server.2=b:2888:3888:participant"), None);
 }
 
 #[test]

@@ -4,10 +4,9 @@ fn follow_members(zk: &Client) -> Result<()> {
     loop {
         match zk.watch_config() {
             Ok((config, _, watch)) => {
-                let config = String::from_utf8_lossy(&config);
-                let hosts = Vec::from_iter(config.lines().filter_map(client_address));
-                if !hosts.is_empty() {
-                    zk.set_hosts(&hosts.join(","))?;
+                match client_addresses(&String::from_utf8_lossy(&config)) {
+                    Some(hosts) => zk.set_hosts(&hosts).unwrap_or_else(|error| eprintln!("{error}")),
+                    None => eprintln!("the servers stay the same: a member has no client address"),
                 }
                 watch.recv(); // Returns after a change, and when the session ends.
             }
@@ -19,11 +18,18 @@ fn follow_members(zk: &Client) -> Result<()> {
     }
 }
 
+/// Returns the addresses of all members or `None`, because a partial list would drop good servers.
+fn client_addresses(config: &str) -> Option<String> {
+    let members = config.lines().filter(|line| line.starts_with("server."));
+    Some(members.map(client_address).collect::<Option<Vec<_>>>()?.join(","))
+}
+
 /// Returns `zk1:2181` for `server.1=zk1:2888:3888:participant;0.0.0.0:2181`.
 fn client_address(line: &str) -> Option<String> {
     let (member, client) = line.split_once('=')?.1.split_once(';')?;
-    let member_host = member.rsplitn(4, ':').last()?;
+    let member_host = member.rsplit('|').next()?.rsplitn(4, ':').last()?;
     let (host, port) = client.rsplit_once(':')?;
-    let is_wildcard = matches!(host, "0.0.0.0" | "[0:0:0:0:0:0:0:0]");
-    Some(format!("{}:{port}", if is_wildcard { member_host } else { host }))
+    let is_wildcard = |host: &str| matches!(host, "0.0.0.0" | "[0:0:0:0:0:0:0:0]");
+    let host = [host, member_host].into_iter().find(|host| !is_wildcard(host))?;
+    Some(format!("{host}:{port}"))
 }
