@@ -63,7 +63,8 @@ fn main() -> Result<()> {
     println!("first: late write refused: {}", matches!(late, Err(Error::SessionExpired { .. })));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
 
-    // For data outside ZooKeeper, send the fence with each write, and reject smaller fences there.
+    // For data outside ZooKeeper, send the fencing token with each write, and make the other
+    // system reject smaller tokens.
     next.release()?;
     other.delete_recursive("/lock")?;
     zk.close()?;

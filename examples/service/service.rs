@@ -5,7 +5,7 @@
 //! | `/service/interval` | the seconds between two reports; 1 without the node | an operator |
 //! | `/service/members/…` | the name of a copy that runs | each copy |
 //! | `/service/leader/…` | the name of a candidate | each copy |
-//! | `/service/report` | the leader's name, and those of the members | the leader |
+//! | `/service/report` | the names of the leader and of the members | the leader |
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -37,7 +37,9 @@ struct Work {
 impl Service {
     /// Waits up to 2 s for a server. Without one, everything begins later, in the background.
     pub(crate) fn start(servers: &str, name: &str) -> Result<Self> {
-        let zk = Client::builder(servers).name(name).start()?;
+        // With the default of 10 s, a freeze of the leading server would end the leadership.
+        let session_timeout = Duration::from_secs(20);
+        let zk = Client::builder(servers).name(name).session_timeout(session_timeout).start()?;
         let party = Party::new(&zk, "/service/members")?.identifier(name);
         let one = NonZeroU64::MIN;
         let work = Arc::new(Work {

@@ -17,7 +17,7 @@ use zookeeper_blocking::testing::{Ensemble, Server};
 use zookeeper_blocking::{CreateMode, Version};
 
 /// What the service asks for.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
 /// For what has no promised time.
 const LIMIT: Duration = Duration::from_secs(60);
 
