@@ -2,7 +2,7 @@
 //!
 //! Variants are grouped by what the caller can do next, not by the place where the failure
 //! occurred. Two methods answer the most common questions: [`Error::code`] returns the server's
-//! error code, and [`Error::applied`] whether the request may have taken effect.
+//! error code, and [`Error::applied`] returns whether the request may have taken effect.
 
 use std::fmt;
 use std::io;
@@ -151,7 +151,7 @@ pub enum Applied {
     Unknown,
 }
 
-/// Why a call failed, grouped by what the caller can do next.
+/// The error of a failed call. The variants are grouped by what the caller can do next.
 ///
 /// | error | meaning | was the request applied? |
 /// |---|---|---|
@@ -204,10 +204,10 @@ pub enum Error {
     },
 
     /// The call's deadline passed before a server replied. If the request was not sent, there was
-    /// usually no connection. The message then has the last failure of each host.
+    /// usually no connection. The message then includes the last failure of each host.
     ///
     /// If the servers are reachable, but a recipe times out waiting for other clients, the error is
-    /// [`RecipeError::TimedOut`] instead: for example, because another client holds the lock.
+    /// [`RecipeError::TimedOut`] instead. An example is a lock that another client holds.
     #[error("{at}: deadline passed {}{}", describe_sent(*sent), at.cause_suffix())]
     #[non_exhaustive]
     Timeout {
@@ -309,8 +309,8 @@ pub enum Error {
     /// That includes these writes, which would stop a server and keep it from starting again:
     ///
     /// * a quota on the root, or on a path that begins with `/zookeeper_limits`;
-    /// * creating or deleting a node `zookeeper_limits` that servers take for a quota without a
-    ///   path;
+    /// * creating or deleting a node `zookeeper_limits` that the servers would read as a quota
+    ///   without a path;
     /// * a quota whose text ZooKeeper 3.8 and 3.9 cannot parse;
     /// * a `reconfig` with a backslash or a line end in a server's address;
     /// * a transaction whose `auth` entries make it [too long](crate::Transaction#limits) for the
@@ -318,7 +318,7 @@ pub enum Error {
     #[error("{at}: {why}")]
     #[non_exhaustive]
     Invalid {
-        /// What is invalid, in words.
+        /// A description of what is invalid.
         why: Box<str>,
         /// The operation and its path.
         at: Box<At>,
@@ -391,6 +391,30 @@ const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme,
 const BYTE_LIMIT_MESSAGE: &str = "bytes are already waiting to be sent";
 
 impl Error {
+    /// Creates the error that a call returns if the server replies with `code`, to test code that
+    /// handles errors. Needs the feature `testing`.
+    ///
+    /// `op` is the name of the method, such as `get_data`. As in a real call, the error is
+    /// [`Error::Refused`], except that [`Code::SessionExpired`] and [`Code::AuthFailed`] have
+    /// variants of their own.
+    ///
+    /// ```
+    /// use zookeeper_blocking::{Code, Error};
+    ///
+    /// let error = Error::refused(Code::NoNode, "get_data", "/app/a");
+    /// assert!(error.is_no_node());
+    /// assert_eq!(error.to_string(), "get_data /app/a: no node");
+    /// ```
+    #[cfg(feature = "testing")]
+    pub fn refused(code: Code, op: &'static str, path: &str) -> Self {
+        let at = At::new(op, path);
+        match code {
+            Code::SessionExpired => Self::SessionExpired { sent: true, at },
+            Code::AuthFailed => Self::auth_failed(true, at),
+            _ => Self::Refused { code, at: at.with_code(code) },
+        }
+    }
+
     /// Combines the errors of a retried call. `self` is the error of the last attempt. `earlier` is
     /// the error of an earlier attempt that may have been applied. If `earlier` is set, the call
     /// counts as sent even if its last attempt was not.
@@ -495,7 +519,7 @@ impl Error {
         }
     }
 
-    /// Returns why a recipe gave up, if this is a recipe's error: for example
+    /// Returns why a recipe gave up, if this is a recipe's error. For example, it returns
     /// `Some(RecipeError::TimedOut { .. })` if another client holds the lock.
     pub fn recipe(&self) -> Option<&RecipeError> {
         match self {

@@ -3,6 +3,7 @@
 // Some helpers and imports serve only the tests that need Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
+mod constructors;
 mod differential;
 mod fixtures;
 mod limits;
