@@ -153,6 +153,8 @@ pub enum Applied {
 
 /// The error of a failed call. The variants are grouped by what the caller can do next.
 ///
+/// [`guide::errors`](crate::guide::errors) shows how to match errors, and when to retry.
+///
 /// | error | meaning | was the request applied? |
 /// |---|---|---|
 /// | `Refused`, `Transaction` | the server refused the request: see [`code`](Self::code) | no (unknown for a few codes, such as a timeout between servers) |

@@ -1,4 +1,4 @@
-// The pages are Markdown files, which can be read where they lie: each ends with link definitions
+// The pages are Markdown files, which can be read without rustdoc: each ends with link definitions
 // that name files. For rustdoc, the definitions of `rustdoc_links.txt` come first, and so win.
 // `scripts/check-links` checks that each link has both. rustdoc gets the pictures as data URLs, so
 // they cannot follow its theme, and have their own background.
@@ -32,6 +32,7 @@ page!(basics, "basics.md", if feature = "testing");
 page!(coming_from, "coming_from.md");
 page!(compatibility, "compatibility.md");
 page!(embedding, "embedding.md", if feature = "testing");
+page!(errors, "errors.md", if feature = "testing");
 page!(failure, "failure.md", if feature = "testing");
 page!(first_service, "first_service.md", if feature = "testing");
 page!(monitoring, "monitoring.md", if feature = "testing");
@@ -56,6 +57,7 @@ page!(tasks, "tasks/README.md", if feature = "testing", {
     page!(zkctl, "tasks/zkctl.md");
 });
 page!(upgrading, "upgrading.md");
+page!(upgrading_from_0_1_0, "upgrading_from_0_1_0.md");
 page!(watches, "watches.md", if feature = "testing");
 page!(why, "why.md");
 

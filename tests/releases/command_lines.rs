@@ -54,7 +54,7 @@ fn command_lines_give_the_results_of_the_release() {
 #[test]
 fn each_exception_differs_from_a_recorded_line_and_is_in_the_guide() {
     let table = read(TABLE);
-    let guide = fs::read_to_string(GUIDE).unwrap();
+    let guide = GUIDE_PAGES.map(|page| fs::read_to_string(page).unwrap()).concat();
     for Case { comments, line, result } in read(EXCEPTIONS) {
         let recorded = table.iter().find(|case| case.line == line);
         let recorded = recorded.unwrap_or_else(|| panic!("the table lacks {line}"));
@@ -279,7 +279,10 @@ const OPEN: &str = "world:anyone:cdrwa";
 
 const THREADS: usize = 4;
 
-const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/guide/upgrading.md");
+const GUIDE_PAGES: [&str; 2] = [
+    concat!(env!("CARGO_MANIFEST_DIR"), "/src/guide/upgrading.md"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/src/guide/upgrading_from_0_1_0.md"),
+];
 const TABLE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases/command_lines/31d90d2.txt");
 const EXCEPTIONS: &str =
