@@ -18,7 +18,7 @@ fn follow_members(zk: &Client) -> Result<()> {
     }
 }
 
-/// Returns the addresses of all members or `None`, because a partial list would drop good servers.
+/// Returns `None` if any member has no address, because a partial list would drop good servers.
 fn client_addresses(config: &str) -> Option<String> {
     let members = config.lines().filter(|line| line.starts_with("server."));
     Some(members.map(client_address).collect::<Option<Vec<_>>>()?.join(","))
