@@ -63,8 +63,7 @@ fn main() -> Result<()> {
     println!("first: late write refused: {}", matches!(late, Err(Error::SessionExpired { .. })));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
 
-    // For data outside ZooKeeper, send the fencing token with each write, and make the other
-    // system reject smaller tokens.
+    // Another store must get the fencing token with each write, and must reject smaller tokens.
     next.release()?;
     other.delete_recursive("/lock")?;
     zk.close()?;
