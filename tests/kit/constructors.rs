@@ -13,7 +13,8 @@ fn constructed_event_equals_a_real_event_except_for_its_ids() {
 
     let mut event = WatchedEvent::new(EventKind::Created, "/a", SessionState::Connected);
     assert_eq!((event.zxid, event.id), (None, 0));
-    (event.zxid, event.id) = (real.zxid, real.id);
+    event.zxid = real.zxid;
+    event.id = real.id;
     assert_eq!(event, real);
 }
 

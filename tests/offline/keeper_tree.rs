@@ -98,7 +98,8 @@ fn refusal_by_the_client_keeps_its_place_in_a_pipeline() {
     let pipeline = zk.pipeline();
     let (sender, completions) = std::sync::mpsc::channel();
     for round in 0..50 {
-        let (first, second) = (sender.clone(), sender.clone());
+        let first = sender.clone();
+        let second = sender.clone();
         pipeline.submit_with(op::Sync::new("/"), move |_| _ = first.send(2 * round)).expect("room");
         let refused = move |_| _ = second.send(2 * round + 1);
         zk.pipeline().submit_with(op::WhoAmI::new(), refused).expect("room");
