@@ -14,8 +14,8 @@ mod programs;
 mod runtime;
 mod sasl;
 mod styles;
-#[path = "../support/mod.rs"]
-mod support;
 mod tls;
 mod torture;
 mod wire;
+
+use test_support as support;

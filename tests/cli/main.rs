@@ -34,8 +34,6 @@ mod scripts;
 mod serve;
 mod shell;
 mod subtrees;
-#[path = "../support/mod.rs"]
-mod support;
 mod terminal;
 mod text;
 mod transfer;
@@ -44,3 +42,5 @@ mod unattended;
 mod waiting;
 mod watching;
 mod zkcli;
+
+use test_support as support;

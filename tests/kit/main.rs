@@ -11,5 +11,5 @@ mod members;
 mod network;
 mod requests;
 mod state;
-#[path = "../support/mod.rs"]
-mod support;
+
+use test_support as support;

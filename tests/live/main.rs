@@ -20,5 +20,5 @@ mod interop;
 mod recipes;
 #[cfg(all(target_os = "linux", feature = "tls", feature = "sasl", feature = "gssapi"))]
 mod security;
-#[path = "../support/mod.rs"]
-mod support;
+
+use test_support as support;

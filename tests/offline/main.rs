@@ -36,8 +36,6 @@ mod resources;
 mod sasl;
 
 mod session_lease;
-#[path = "../support/mod.rs"]
-mod support;
 mod support_tests;
 #[cfg(target_os = "linux")]
 mod system_calls;
@@ -51,3 +49,5 @@ mod tls_revocation;
 mod tls_stores;
 mod watching;
 mod wire;
+
+use test_support as support;

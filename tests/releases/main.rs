@@ -15,8 +15,6 @@ mod queues;
 mod sharder;
 #[cfg(feature = "serde")]
 mod stored_data;
-#[path = "../support/mod.rs"]
-mod support;
 #[cfg(all(target_os = "linux", feature = "cli"))]
 #[path = "../cli/terminal.rs"]
 #[allow(dead_code, reason = "these tests use only a part of it")]
@@ -26,3 +24,5 @@ mod terminal;
 mod writer;
 #[cfg(all(target_os = "linux", feature = "cli"))]
 mod zkctl_files;
+
+use test_support as support;

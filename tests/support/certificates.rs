@@ -12,54 +12,54 @@ use super::server::temporary_directory;
 
 /// A certificate and its key, in PEM.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct Identity {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
     /// Both in one file, as servers read them.
-    pub(crate) both: PathBuf,
+    pub both: PathBuf,
 }
 
 /// Servers' certificates are for `localhost` where nothing else is said, and not for `127.0.0.1`.
 #[derive(Debug)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     /// Signed all certificates that do not say otherwise.
-    pub(crate) ca: PathBuf,
-    pub(crate) other_ca: PathBuf,
+    pub ca: PathBuf,
+    pub other_ca: PathBuf,
     /// The revocation list of `ca`, with `server_revoked` in it.
-    pub(crate) crl: PathBuf,
+    pub crl: PathBuf,
 
     /// For `localhost`, `127.0.0.1`, `::1`, `zk.test` and `zk_1`.
-    pub(crate) server: Identity,
+    pub server: Identity,
     /// `localhost` is its common name; it has no alternative names.
-    pub(crate) server_common_name: Identity,
-    pub(crate) server_expired: Identity,
+    pub server_common_name: Identity,
+    pub server_expired: Identity,
     /// Names `ca` as its issuer, but another key signed it.
-    pub(crate) server_forged: Identity,
-    pub(crate) server_other_ca: Identity,
-    pub(crate) server_revoked: Identity,
+    pub server_forged: Identity,
+    pub server_other_ca: Identity,
+    pub server_revoked: Identity,
     /// By `openssl req -x509`, which marks it as a CA.
-    pub(crate) server_self_signed: Identity,
+    pub server_self_signed: Identity,
     /// For `zk_1` only.
-    pub(crate) server_underscore: Identity,
+    pub server_underscore: Identity,
     /// Of X.509 version 1.
-    pub(crate) server_version_1: Identity,
+    pub server_version_1: Identity,
     /// For `elsewhere.test` only.
-    pub(crate) server_wrong_name: Identity,
+    pub server_wrong_name: Identity,
 
     /// `x509:CN=client`, like all others except `client_renewed`.
-    pub(crate) client: Identity,
-    pub(crate) client_expired: Identity,
+    pub client: Identity,
+    pub client_expired: Identity,
     /// Its extended key usage is that of a server.
-    pub(crate) client_for_servers: Identity,
-    pub(crate) client_other_ca: Identity,
+    pub client_for_servers: Identity,
+    pub client_other_ca: Identity,
     /// `x509:CN=renewed`
-    pub(crate) client_renewed: Identity,
+    pub client_renewed: Identity,
     /// Of X.509 version 1.
-    pub(crate) client_version_1: Identity,
+    pub client_version_1: Identity,
 }
 
 /// The certificates of this process.
-pub(crate) fn certificates() -> &'static Certificates {
+pub fn certificates() -> &'static Certificates {
     static CERTIFICATES: OnceLock<Certificates> = OnceLock::new();
     CERTIFICATES.get_or_init(|| {
         let home = home();
@@ -90,7 +90,7 @@ pub(crate) fn certificates() -> &'static Certificates {
 
 /// A server's certificate made by Java's `keytool`: self-signed, but not marked as a CA. Takes a
 /// second, and few tests need it.
-pub(crate) fn keytool_certificate() -> &'static Identity {
+pub fn keytool_certificate() -> &'static Identity {
     static IDENTITY: OnceLock<Identity> = OnceLock::new();
     IDENTITY.get_or_init(|| {
         run(
@@ -110,7 +110,7 @@ pub(crate) fn keytool_certificate() -> &'static Identity {
 
 /// Returns a new CA, and its certificate for a server at `localhost` and 127.0.0.1. The arguments
 /// are further options of `openssl req` for each of the two.
-pub(crate) fn chain_with(ca_options: &str, server_options: &str) -> (PathBuf, Identity) {
+pub fn chain_with(ca_options: &str, server_options: &str) -> (PathBuf, Identity) {
     let home = temporary_directory();
     let script = format!(
         r"
@@ -128,7 +128,7 @@ pub(crate) fn chain_with(ca_options: &str, server_options: &str) -> (PathBuf, Id
 
 impl Identity {
     /// The SHA-256 of the certificate, as `openssl` prints it.
-    pub(crate) fn fingerprint(&self) -> String {
+    pub fn fingerprint(&self) -> String {
         let mut command = Command::new("openssl");
         command.args(["x509", "-noout", "-fingerprint", "-sha256", "-in"]).arg(&self.certificate);
         let output = command.output().expect("openssl");
@@ -136,7 +136,7 @@ impl Identity {
     }
 
     /// The files `NAME.crt`, `NAME.key` and `NAME.pem` in a directory.
-    pub(crate) fn at(home: &Path, name: &str) -> Self {
+    pub fn at(home: &Path, name: &str) -> Self {
         let file = |ending| home.join(format!("{name}.{ending}"));
         Self { certificate: file("crt"), key: file("key"), both: file("pem") }
     }
@@ -150,7 +150,7 @@ pub(super) fn home() -> &'static Path {
         let script = format!(
             r#"
             sum=$(cat scripts/zk-certificates tests/support/certificates.sh | cksum | cut -d' ' -f1)
-            kept='{}'/certificates-$sum
+            kept=target/tmp/certificates-$sum
             mkdir -p "$(dirname "$kept")"
             exec 9>"$kept.lock"
             flock 9
@@ -161,16 +161,15 @@ pub(super) fn home() -> &'static Path {
             fi
             cp "$kept"/* '{}'
             "#,
-            env!("CARGO_TARGET_TMPDIR"),
             home.display()
         );
-        run(Path::new(env!("CARGO_MANIFEST_DIR")), &script);
+        run(crate::repository(), &script);
         home
     })
 }
 
 /// Runs a script in a directory.
-pub(crate) fn run(directory: &Path, script: &str) {
+pub fn run(directory: &Path, script: &str) {
     let mut command = Command::new("bash");
     command.args(["-ec", script]).current_dir(directory).stdin(Stdio::null());
     let output = command.output().expect("bash");

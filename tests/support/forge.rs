@@ -16,23 +16,23 @@
 use super::wire::{Out, op};
 
 /// Instead of a parent's cversion: one more than it was.
-pub(crate) const AUTO: i32 = -1;
+pub const AUTO: i32 = -1;
 
 /// A log that is being built. Each record has the next zxid, from 1 or from the one that was set.
 #[derive(Clone, Debug)]
-pub(crate) struct Forge {
+pub struct Forge {
     file: Out,
     zxid: i64,
 }
 
 impl Forge {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let (version, database) = (2, 0);
         Self { file: Out::new().bytes(b"ZKLG").i32(version).i64(database), zxid: 0 }
     }
 
     /// Sets the zxid of the next record, which must be larger than all before.
-    pub(crate) fn zxid(mut self, next: i64) -> Self {
+    pub fn zxid(mut self, next: i64) -> Self {
         assert!(next > self.zxid, "zxids grow");
         self.zxid = next - 1;
         self
@@ -40,30 +40,30 @@ impl Forge {
 
     /// A persistent node that everybody may change; its parent's cversion is set to
     /// `parent_cversion`, or counts on with [`AUTO`].
-    pub(crate) fn create(self, path: &str, data: &[u8], parent_cversion: i32) -> Self {
+    pub fn create(self, path: &str, data: &[u8], parent_cversion: i32) -> Self {
         let ephemeral = false;
         let txn = Out::new().string(path).buffer(data).open_acl();
         self.record(0, op::CREATE, &txn.bool(ephemeral).i32(parent_cversion))
     }
 
     /// Sets data and version of a node.
-    pub(crate) fn set_data(self, path: &str, data: &[u8], version: i32) -> Self {
+    pub fn set_data(self, path: &str, data: &[u8], version: i32) -> Self {
         let txn = Out::new().string(path).buffer(data).i32(version);
         self.record(0, op::SET_DATA, &txn)
     }
 
-    pub(crate) fn delete(self, path: &str) -> Self {
+    pub fn delete(self, path: &str) -> Self {
         self.record(0, op::DELETE, &Out::new().string(path))
     }
 
     /// Lets everybody do everything, and sets the ACL's version.
-    pub(crate) fn set_acl(self, path: &str, version: i32) -> Self {
+    pub fn set_acl(self, path: &str, version: i32) -> Self {
         let txn = Out::new().string(path).open_acl().i32(version);
         self.record(0, op::SET_ACL, &txn)
     }
 
     /// Any record.
-    pub(crate) fn record(mut self, session: i64, op: i32, txn: &Out) -> Self {
+    pub fn record(mut self, session: i64, op: i32, txn: &Out) -> Self {
         self.zxid += 1;
         let (cxid, time_ms) = (0, 1_600_000_000_000);
         let header = Out::new().i64(session).i32(cxid).i64(self.zxid).i64(time_ms).i32(op);
@@ -74,7 +74,7 @@ impl Forge {
     }
 
     /// The file's content.
-    pub(crate) fn finish(self) -> Vec<u8> {
+    pub fn finish(self) -> Vec<u8> {
         self.file.0
     }
 }
@@ -82,7 +82,7 @@ impl Forge {
 /// The checksum of each record.
 ///
 /// Source: RFC 1950, 8.2.
-pub(crate) fn adler32(bytes: &[u8]) -> u32 {
+pub fn adler32(bytes: &[u8]) -> u32 {
     const PRIME: u32 = 65_521;
     let (mut low, mut high) = (1, 0);
     for byte in bytes {
@@ -93,4 +93,4 @@ pub(crate) fn adler32(bytes: &[u8]) -> u32 {
 }
 
 /// Stands behind each record.
-pub(crate) const END: u8 = b'B';
+pub const END: u8 = b'B';

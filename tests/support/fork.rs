@@ -22,7 +22,7 @@ const SIGKILL: i32 = 9;
 /// Runs `checks` in a forked child, and fails with the number of the first that is false, from 0
 /// on, or if the child hangs.
 #[track_caller]
-pub(crate) fn check_in_child<const N: usize>(checks: impl FnOnce() -> [bool; N]) {
+pub fn check_in_child<const N: usize>(checks: impl FnOnce() -> [bool; N]) {
     let verdict = in_child(|| {
         let failed = checks().iter().position(|ok| !ok);
         failed.map_or(0, |failed| u8::try_from(failed + 1).unwrap_or(u8::MAX))

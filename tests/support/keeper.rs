@@ -20,7 +20,7 @@ use super::ports;
 use super::raw::{self, Raw};
 use super::wire::{ConnectRequest, ConnectResponse, In, Out, op, read_frame};
 
-pub(crate) struct Keeper {
+pub struct Keeper {
     address: SocketAddr,
     server: SocketAddr,
     state: Arc<Mutex<State>>,
@@ -35,7 +35,7 @@ struct State {
 
 impl Keeper {
     /// `server` must be the test's own, because it gets the node `/keeper`.
-    pub(crate) fn start(server: SocketAddr) -> Self {
+    pub fn start(server: SocketAddr) -> Self {
         let mut raw = Raw::connect(server);
         raw.create("/keeper", b"", 0).expect("new");
         raw.create("/keeper/api_version", b"2", 0).expect("new");
@@ -59,17 +59,17 @@ impl Keeper {
         Self { address, server, state }
     }
 
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         self.address.to_string()
     }
 
     /// The opcodes of the requests that end the session or the server on Keeper.
-    pub(crate) fn fatal_requests(&self) -> Vec<i32> {
+    pub fn fatal_requests(&self) -> Vec<i32> {
         self.state.lock().expect("no panic").fatal_requests.clone()
     }
 
     /// Closes all sessions, and serves no further connection.
-    pub(crate) fn shut_down(&self) {
+    pub fn shut_down(&self) {
         let mut state = self.state.lock().expect("no panic");
         state.is_down = true;
         for session in state.sessions.drain(..) {

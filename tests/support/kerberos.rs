@@ -15,7 +15,7 @@ use super::wait::eventually;
 /// A key distribution centre, which knows the service `zookeeper/localhost` and the users `alice`
 /// and `bob`.
 #[derive(Debug)]
-pub(crate) struct Kdc {
+pub struct Kdc {
     home: PathBuf,
     process: Mutex<Option<Ward>>,
 }
@@ -24,13 +24,13 @@ pub(crate) struct Kdc {
 /// (see [`process::alone`]): the Kerberos library gets its configuration and its tickets from the
 /// variables `KRB5_CONFIG` and `KRB5CCNAME`, which are those of a whole process.
 #[track_caller]
-pub(crate) fn with_kdc(name: &str, lifetime: &str, body: impl FnOnce(&Kdc)) {
+pub fn with_kdc(name: &str, lifetime: &str, body: impl FnOnce(&Kdc)) {
     with_kdc_and(name, lifetime, Vec::new, body);
 }
 
 /// The same, with further environment variables.
 #[track_caller]
-pub(crate) fn with_kdc_and(
+pub fn with_kdc_and(
     name: &str,
     lifetime: &str,
     more: impl FnOnce() -> Vec<(&'static str, OsString)>,
@@ -55,7 +55,7 @@ impl Kdc {
         let kdc = Self { home, process: Mutex::new(None) };
         for _ in 0..5 {
             let mut command = Command::new("bash");
-            let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/zk-kerberos");
+            let script = crate::repository().join("scripts/zk-kerberos");
             command.arg(script).arg(&kdc.home).arg(ports::free(1)[0].to_string()).arg(lifetime);
             let output = command.stdin(Stdio::null()).output().expect("bash");
             let said = String::from_utf8_lossy(&output.stderr);
@@ -68,7 +68,7 @@ impl Kdc {
     }
 
     /// The key of a user: `alice` or `bob`.
-    pub(crate) fn keytab(&self, user: &str) -> PathBuf {
+    pub fn keytab(&self, user: &str) -> PathBuf {
         self.home.join(format!("{user}.keytab"))
     }
 
@@ -79,13 +79,13 @@ impl Kdc {
 
     /// What `kinit` does for a user who types a password: a ticket in the cache of this process.
     #[track_caller]
-    pub(crate) fn kinit(&self, user: &str) {
+    pub fn kinit(&self, user: &str) {
         self.kinit_in(user, &std::env::var("KRB5CCNAME").expect("set by `with_kdc`"));
     }
 
     /// The same, with another cache.
     #[track_caller]
-    pub(crate) fn kinit_in(&self, user: &str, cache: &str) {
+    pub fn kinit_in(&self, user: &str, cache: &str) {
         let mut command = Command::new("kinit");
         command.args(["-c", cache, "-k"]).arg("-t").arg(self.keytab(user)).arg(user);
         let output = command.output().expect("kinit");
@@ -93,7 +93,7 @@ impl Kdc {
     }
 
     /// Has the clients ask the name server for the names of hosts, as they do by default.
-    pub(crate) fn canonicalize_hosts(&self) {
+    pub fn canonicalize_hosts(&self) {
         let file = self.home.join("krb5.conf");
         let text = fs::read_to_string(&file).expect("as prepared");
         let text = text
@@ -104,7 +104,7 @@ impl Kdc {
 
     /// Runs a command of `kadmin`, and returns what it prints.
     #[track_caller]
-    pub(crate) fn admin(&self, query: &str) -> String {
+    pub fn admin(&self, query: &str) -> String {
         let mut command = Command::new("bash");
         command.args(["-c", r#"PATH=$PATH:/usr/sbin kadmin.local -q "$0""#, query]);
         let output =
@@ -115,39 +115,39 @@ impl Kdc {
 
     /// Gives a principal a new key, which replaces all others in this keytab.
     #[track_caller]
-    pub(crate) fn new_key(&self, principal: &str, keytab: &Path) {
+    pub fn new_key(&self, principal: &str, keytab: &Path) {
         let new = keytab.with_extension("new");
         self.admin(&format!("ktadd -k {} {principal}", new.display()));
         fs::rename(new, keytab).expect("our own directory");
     }
 
     /// How many tickets for services the KDC was asked for since its start.
-    pub(crate) fn service_tickets(&self) -> usize {
+    pub fn service_tickets(&self) -> usize {
         self.log().matches("TGS_REQ").count()
     }
 
     /// How many logins the KDC was asked for since its start.
-    pub(crate) fn logins(&self) -> usize {
+    pub fn logins(&self) -> usize {
         self.log().matches("AS_REQ").count()
     }
 
     /// From now on connections to the KDC are accepted, and no request is answered.
-    pub(crate) fn pause(&self) {
+    pub fn pause(&self) {
         process::pause(self.pid());
     }
 
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         signal(self.pid(), "CONT");
     }
 
     /// From now on connections to the KDC are refused.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         *self.process.lock().expect("no panic in here") = None;
     }
 
     /// Starts it again after [`Self::stop`].
     #[track_caller]
-    pub(crate) fn restart(&self) {
+    pub fn restart(&self) {
         self.stop();
         assert!(self.launch(), "the KDC does not start again:\n{}", self.log());
     }

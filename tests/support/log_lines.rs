@@ -1,7 +1,7 @@
 //! What the library writes to the log.
 
 /// Passes each line of this process's log to `hear`, on the thread that writes it.
-pub(crate) fn log_to(hear: impl Fn(&str) + Send + Sync + 'static) {
+pub fn log_to(hear: impl Fn(&str) + Send + Sync + 'static) {
     struct Ear<F>(F);
     impl<F: Fn(&str) + Send + Sync> log::Log for Ear<F> {
         fn enabled(&self, _: &log::Metadata<'_>) -> bool {

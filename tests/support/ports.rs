@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// A listener on a free port of 127.0.0.1.
-pub(crate) fn listen() -> TcpListener {
+pub fn listen() -> TcpListener {
     let (bottom, top) = range();
     let size = top - bottom;
     for _ in 0..size {
@@ -26,25 +26,25 @@ pub(crate) fn listen() -> TcpListener {
 
 /// Returns `count` different ports that were free just now. Another process may take one before it
 /// is used, so the caller must be ready to start its server again.
-pub(crate) fn free(count: usize) -> Vec<u16> {
+pub fn free(count: usize) -> Vec<u16> {
     let held: Vec<TcpListener> = (0..count).map(|_| listen()).collect();
     held.iter().map(port_of).collect()
 }
 
-pub(crate) fn port_of(listener: &TcpListener) -> u16 {
+pub fn port_of(listener: &TcpListener) -> u16 {
     listener.local_addr().expect("a bound listener has an address").port()
 }
 
 /// A port that does not answer, not even to a connection attempt: its queue of connections is full,
 /// so that the kernel ignores every further one, as a firewall would.
 #[derive(Debug)]
-pub(crate) struct SilentPort {
+pub struct SilentPort {
     listener: TcpListener,
-    queued: Vec<TcpStream>,
+    _queued: Vec<TcpStream>,
 }
 
 impl SilentPort {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let listener = listen();
         let address = listener.local_addr().expect("a bound listener has an address");
         let mut queued = Vec::new();
@@ -54,10 +54,10 @@ impl SilentPort {
             queued.push(stream);
             assert!(queued.len() < 10_000, "this kernel's queues have no end");
         }
-        Self { listener, queued }
+        Self { listener, _queued: queued }
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.listener.local_addr().expect("a bound listener has an address")
     }
 }

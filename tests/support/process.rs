@@ -13,13 +13,13 @@ use super::wait::eventually;
 
 /// The number of threads of this process.
 #[cfg(target_os = "linux")]
-pub(crate) fn threads() -> usize {
+pub fn threads() -> usize {
     entries("/proc/self/task")
 }
 
 /// The names of this process's threads, sorted, without those of embedded servers.
 #[cfg(target_os = "linux")]
-pub(crate) fn thread_names() -> Vec<String> {
+pub fn thread_names() -> Vec<String> {
     let tasks = fs::read_dir("/proc/self/task").expect("Linux");
     let names =
         tasks.flatten().filter_map(|task| fs::read_to_string(task.path().join("comm")).ok());
@@ -31,19 +31,19 @@ pub(crate) fn thread_names() -> Vec<String> {
 
 /// The number of open descriptors of this process, without the one used for counting.
 #[cfg(target_os = "linux")]
-pub(crate) fn descriptors() -> usize {
+pub fn descriptors() -> usize {
     entries("/proc/self/fd") - 1
 }
 
 /// Sends a signal by its name, `STOP`, `CONT`, `TERM` ..., to a process that the caller started.
-pub(crate) fn signal(pid: u32, name: &str) {
+pub fn signal(pid: u32, name: &str) {
     // The shell's own `kill`: a small Debian has no other.
     let status = Command::new("bash").args(["-c", &format!("kill -{name} {pid}")]).status();
     assert!(status.expect("bash").success(), "kill -{name} {pid}");
 }
 
 /// Stops a process without ending it (SIGSTOP), and returns when it has stopped.
-pub(crate) fn pause(pid: u32) {
+pub fn pause(pid: u32) {
     signal(pid, "STOP");
     // Each thread stops when it is next scheduled, and may answer until then.
     let all_stopped = || {
@@ -57,7 +57,7 @@ pub(crate) fn pause(pid: u32) {
 
 /// Runs `work` in a thread, and returns when that thread blocks for the first time, or has ended.
 #[cfg(target_os = "linux")]
-pub(crate) fn spawn_until_blocked<T: Send + 'static>(
+pub fn spawn_until_blocked<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     let (sender, receiver) = channel();
@@ -77,7 +77,7 @@ pub(crate) fn spawn_until_blocked<T: Send + 'static>(
 
 /// Keeps all threads of this process on one CPU, where they take turns.
 #[cfg(target_os = "linux")]
-pub(crate) fn stay_on_one_cpu() {
+pub fn stay_on_one_cpu() {
     let script = r"cpu=$(sed -nE 's/^Cpus_allowed_list:\s*([0-9]+).*/\1/p' /proc/self/status)
         taskset -a -c -p $cpu $0 >/dev/null";
     let pid = std::process::id().to_string();
@@ -87,19 +87,18 @@ pub(crate) fn stay_on_one_cpu() {
 
 /// The name by which the harness knows the test function `$name` of this module, wherever the
 /// module is.
-#[allow(unused_macros)]
+#[macro_export]
 macro_rules! test_name {
     ($name:literal) => {
-        $crate::support::process::in_binary(concat!(module_path!(), "::", $name))
+        $crate::process::in_binary(concat!(module_path!(), "::", $name))
     };
 }
-#[allow(unused_imports)]
-pub(crate) use test_name;
+pub use test_name;
 
 /// The value of `LD_PRELOAD` that puts these functions, written in C, in front of the system's: for
 /// [`alone_with`].
 #[cfg(target_os = "linux")]
-pub(crate) fn preloaded(source: &str) -> (&'static str, OsString) {
+pub fn preloaded(source: &str) -> (&'static str, OsString) {
     let library = temporary_directory().join("preloaded.so");
     let mut command = Command::new("cc");
     command.args(["-shared", "-fPIC", "-x", "c", "-", "-ldl", "-o"]).arg(&library);
@@ -112,7 +111,7 @@ pub(crate) fn preloaded(source: &str) -> (&'static str, OsString) {
 }
 
 /// The path without the name of the test binary, which it begins with.
-pub(crate) const fn in_binary(path: &'static str) -> &'static str {
+pub const fn in_binary(path: &'static str) -> &'static str {
     let bytes = path.as_bytes();
     let mut at = 0;
     while at < bytes.len() && bytes[at] != b':' {
@@ -125,7 +124,7 @@ pub(crate) const fn in_binary(path: &'static str) -> &'static str {
 }
 
 /// Returns a command that starts this test binary again, for the test `name` only.
-pub(crate) fn test_command(name: &str) -> Command {
+pub fn test_command(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("the test binary"));
     command.args([name, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command
@@ -135,13 +134,13 @@ pub(crate) fn test_command(name: &str) -> Command {
 /// runs the test `name` ("module::function") only. For counting threads, for stopping or killing
 /// the client itself, and for anything else that other tests would disturb.
 #[track_caller]
-pub(crate) fn alone(name: &str, body: impl FnOnce()) {
+pub fn alone(name: &str, body: impl FnOnce()) {
     alone_with(name, Vec::new, body);
 }
 
 /// The same, with these environment variables, which are made only once.
 #[track_caller]
-pub(crate) fn alone_with(
+pub fn alone_with(
     name: &str,
     environment: impl FnOnce() -> Vec<(&'static str, OsString)>,
     body: impl FnOnce(),

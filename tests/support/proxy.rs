@@ -41,14 +41,14 @@ use super::wire::op;
 
 /// A direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub enum Way {
     ToServer,
     ToClient,
 }
 
 /// What a frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Handshake,
     /// A request, or the reply to one, with the operation.
     Op(i32),
@@ -69,7 +69,7 @@ pub(crate) enum Kind {
 
 /// Which frames [`Proxy::once`] counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pick {
+pub enum Pick {
     Handshake,
     /// Requests or replies of this operation.
     Op(i32),
@@ -101,7 +101,7 @@ impl Pick {
 
 /// What [`Proxy::once`] does with the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub enum Act {
     /// Delivers the frame, then cuts the connection.
     Cut,
     /// Holds its direction before this frame, as [`Proxy::hold`] does.
@@ -127,54 +127,54 @@ pub(crate) enum Act {
 
 /// A frame that passed, or was picked.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen {
-    pub(crate) at: Instant,
+pub struct Seen {
+    pub at: Instant,
     /// Which connection, from 0.
-    pub(crate) link: usize,
-    pub(crate) way: Way,
-    pub(crate) kind: Kind,
-    pub(crate) xid: i32,
+    pub link: usize,
+    pub way: Way,
+    pub kind: Kind,
+    pub xid: i32,
     /// Replies only, like the next.
-    pub(crate) zxid: i64,
-    pub(crate) err: i32,
+    pub zxid: i64,
+    pub err: i32,
     /// With the length's four bytes.
-    pub(crate) bytes: usize,
+    pub bytes: usize,
 }
 
 /// What passed in one direction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
-    pub(crate) frames: usize,
-    pub(crate) bytes: usize,
+pub struct Tally {
+    pub frames: usize,
+    pub bytes: usize,
     /// Requests, or replies, by operation.
-    pub(crate) ops: BTreeMap<i32, usize>,
-    pub(crate) handshakes: usize,
-    pub(crate) pings: usize,
-    pub(crate) notifications: usize,
+    pub ops: BTreeMap<i32, usize>,
+    pub handshakes: usize,
+    pub pings: usize,
+    pub notifications: usize,
 }
 
 impl Tally {
     /// Requests, or replies, of all operations together.
-    pub(crate) fn requests(&self) -> usize {
+    pub fn requests(&self) -> usize {
         self.ops.values().sum()
     }
 }
 
 /// What passed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Counts {
-    pub(crate) connections: usize,
-    pub(crate) to_server: Tally,
-    pub(crate) to_client: Tally,
+pub struct Counts {
+    pub connections: usize,
+    pub to_server: Tally,
+    pub to_client: Tally,
     /// How often a client sent a request after it had been given a reply (or as its first). What
     /// it sends at once, without waiting, is one round trip; pings are none.
-    pub(crate) round_trips: usize,
+    pub round_trips: usize,
 }
 
 /// The proxy. Dropping it cuts all connections, and fails the test if an armed fault never happened
 /// and was neither [disarmed](Self::disarm) nor [healed](Self::heal).
 #[derive(Debug)]
-pub(crate) struct Proxy {
+pub struct Proxy {
     address: SocketAddr,
     hub: Arc<Hub>,
     acceptor: Mutex<Option<JoinHandle<()>>>,
@@ -184,7 +184,7 @@ pub(crate) struct Proxy {
 static PORTS: Mutex<Vec<u16>> = Mutex::new(Vec::new());
 
 /// Whether a host of the connect string is a proxy.
-pub(crate) fn is_one_of(connect: &str) -> bool {
+pub fn is_one_of(connect: &str) -> bool {
     let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let hosts = connect.split('/').next().unwrap_or_default().split(',');
     let port = |host: &str| host.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
@@ -193,12 +193,12 @@ pub(crate) fn is_one_of(connect: &str) -> bool {
 
 impl Proxy {
     /// Listens on a free port of 127.0.0.1.
-    pub(crate) fn start(target: SocketAddr) -> Self {
+    pub fn start(target: SocketAddr) -> Self {
         Self::on(ports::listen(), target)
     }
 
     /// Takes over a listener, say one of `[::1]`.
-    pub(crate) fn on(listener: TcpListener, target: SocketAddr) -> Self {
+    pub fn on(listener: TcpListener, target: SocketAddr) -> Self {
         let address = listener.local_addr().expect("a bound listener has an address");
         PORTS.lock().unwrap_or_else(PoisonError::into_inner).push(address.port());
         let state = Mutex::new(State::new(target));
@@ -208,24 +208,24 @@ impl Proxy {
         proxy
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         self.address.to_string()
     }
 
     // ---- at once ----
 
     /// Cuts all connections, on both sides.
-    pub(crate) fn cut(&self) {
+    pub fn cut(&self) {
         self.hub.lock().cuts += 1;
         self.cut_where(|_| true);
     }
 
     /// Ends one direction of all connections with a FIN; the other goes on.
-    pub(crate) fn half_close(&self, way: Way) {
+    pub fn half_close(&self, way: Way) {
         let state = self.hub.lock();
         for link in &state.links {
             let _ = link.to(way).shutdown(Shutdown::Write);
@@ -236,31 +236,31 @@ impl Proxy {
 
     /// Stops a direction: nothing is delivered, and soon nothing more is read, so that a sender
     /// sees its buffers fill up. Nothing is lost.
-    pub(crate) fn hold(&self, way: Way) {
+    pub fn hold(&self, way: Way) {
         self.hub.change(|state| state.faults_mut(way).held = true);
     }
 
     /// Stops both directions.
-    pub(crate) fn hold_both(&self) {
+    pub fn hold_both(&self) {
         self.hold(Way::ToServer);
         self.hold(Way::ToClient);
     }
 
     /// Lets a held direction go on with what was held.
-    pub(crate) fn release(&self, way: Way) {
+    pub fn release(&self, way: Way) {
         self.hub.change(|state| state.faults_mut(way).held = false);
     }
 
     /// Delivers everything so much later, as a long line does: the order stays, and what is sent
     /// together arrives together.
-    pub(crate) fn delay(&self, way: Way, time: Duration) {
+    pub fn delay(&self, way: Way, time: Duration) {
         self.hub.change(|state| state.faults_mut(way).delay = scaled(time));
     }
 
     /// Has answers take as long as from another machine. After a single quicker one, a client has
     /// only one frame in flight before a read, which costs round trips when the server is
     /// [`far`](Self::far).
-    pub(crate) fn near(self) -> Self {
+    pub fn near(self) -> Self {
         self.delay(Way::ToClient, Duration::from_millis(1));
         self
     }
@@ -270,7 +270,7 @@ impl Proxy {
     /// those for a near server wait for each other. Later, it needs a proxy that was
     /// [`near`](Self::near).
     #[track_caller]
-    pub(crate) fn far(&self) {
+    pub fn far(&self) {
         let mut state = self.hub.lock();
         let was_never_quick =
             state.next_link == 0 || !state.faults_mut(Way::ToClient).delay.is_zero();
@@ -280,31 +280,31 @@ impl Proxy {
     }
 
     /// Delivers at most `bytes` at a time, with a pause after each piece.
-    pub(crate) fn slice(&self, way: Way, bytes: usize) {
+    pub fn slice(&self, way: Way, bytes: usize) {
         // Long enough for a waiting reader to take each piece by itself.
         self.trickle(way, bytes, Duration::from_micros(100));
     }
 
     /// The same with longer pauses, as a slow line does.
-    pub(crate) fn trickle(&self, way: Way, bytes: usize, pause: Duration) {
+    pub fn trickle(&self, way: Way, bytes: usize, pause: Duration) {
         self.hub.change(|state| state.faults_mut(way).slice = Some((bytes, pause)));
     }
 
     /// Loses what comes in one direction, even the end of the connection. A link that has lost
     /// something is cut by `heal`: there is no way back for it.
-    pub(crate) fn lose(&self, way: Way) {
+    pub fn lose(&self, way: Way) {
         self.hub.change(|state| state.faults_mut(way).lossy = true);
     }
 
     /// Loses everything in both directions; new connections are accepted, and nothing else.
-    pub(crate) fn black_hole(&self) {
+    pub fn black_hole(&self) {
         self.lose(Way::ToServer);
         self.lose(Way::ToClient);
         self.hub.change(|state| state.black_hole = true);
     }
 
     /// Refuses new connections (ECONNREFUSED); those that are, stay.
-    pub(crate) fn refuse(&self) {
+    pub fn refuse(&self) {
         self.hub.change(|state| state.refusing = true);
         let acceptor = self.acceptor().take();
         if let Some(acceptor) = acceptor {
@@ -315,7 +315,7 @@ impl Proxy {
     }
 
     /// Takes new connections again after `refuse`.
-    pub(crate) fn accept(&self) {
+    pub fn accept(&self) {
         if self.acceptor().is_none() {
             self.hub.change(|state| state.refusing = false);
             // A client that dials the port meanwhile may use it as its own for a moment.
@@ -326,20 +326,20 @@ impl Proxy {
     }
 
     /// Leads new connections elsewhere; those that are, stay.
-    pub(crate) fn retarget(&self, target: SocketAddr) {
+    pub fn retarget(&self, target: SocketAddr) {
         self.hub.change(|state| state.target = target);
     }
 
     /// Makes the server an older one, to which these operations are unknown: their requests reach
     /// it under a number that no server knows, and so it does what it does then, which is to answer
     /// `Unimplemented` and to close the connection. Stays after [`heal`](Self::heal).
-    pub(crate) fn forget_ops(&self, ops: &[i32]) {
+    pub fn forget_ops(&self, ops: &[i32]) {
         self.hub.change(|state| state.forgotten = ops.to_vec());
     }
 
     /// Ends all faults, also the armed ones: where these are left to chance, some never happen.
     /// Links that have lost something, or their client, are cut.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         self.hub.change(|state| {
             state.faults = Default::default();
             state.shots.clear();
@@ -352,7 +352,7 @@ impl Proxy {
     // ---- once, at a chosen frame ----
 
     /// Does `act` to the `nth` frame from now on (1: the next) that `pick` takes, on any link.
-    pub(crate) fn once(&self, way: Way, pick: Pick, nth: usize, act: Act) {
+    pub fn once(&self, way: Way, pick: Pick, nth: usize, act: Act) {
         assert!(act != Act::Reset || way == Way::ToServer, "only a client can be reset");
         if let Act::Refuse(_) = act {
             let answered = matches!(pick, Pick::Op(_) | Pick::AnyOp);
@@ -367,13 +367,7 @@ impl Proxy {
     /// too.
     ///
     /// If `act` panics, so does the drop of the proxy.
-    pub(crate) fn before(
-        &self,
-        way: Way,
-        pick: Pick,
-        nth: usize,
-        act: impl FnOnce() + Send + 'static,
-    ) {
+    pub fn before(&self, way: Way, pick: Pick, nth: usize, act: impl FnOnce() + Send + 'static) {
         self.arm(way, pick, nth, Deed::Run(Box::new(Errand { work: Box::new(act), before: None })));
     }
 
@@ -384,33 +378,33 @@ impl Proxy {
 
     /// Loses the `nth` reply from now on, and cuts. The request is applied, but the client never
     /// learns of it.
-    pub(crate) fn drop_reply(&self, nth: usize) {
+    pub fn drop_reply(&self, nth: usize) {
         self.once(Way::ToClient, Pick::AnyOp, nth, Act::LoseAndCut);
     }
 
     /// Loses the next reply to this operation and cuts.
-    pub(crate) fn drop_reply_to(&self, op: i32) {
+    pub fn drop_reply_to(&self, op: i32) {
         self.once(Way::ToClient, Pick::Op(op), 1, Act::LoseAndCut);
     }
 
     /// Loses the next request of this operation and cuts: sent, but not applied.
-    pub(crate) fn drop_request(&self, op: i32) {
+    pub fn drop_request(&self, op: i32) {
         self.once(Way::ToServer, Pick::Op(op), 1, Act::LoseAndCut);
     }
 
     /// Forgives what is armed and did not happen.
-    pub(crate) fn disarm(&self) {
+    pub fn disarm(&self) {
         self.hub.change(|state| state.shots.clear());
     }
 
     /// The frames that `once` has caught so far, and those before which `before` has acted.
-    pub(crate) fn caught(&self) -> Vec<Seen> {
+    pub fn caught(&self) -> Vec<Seen> {
         self.hub.lock().caught.clone()
     }
 
     /// Waits until `count` frames were caught since the proxy's start.
     #[track_caller]
-    pub(crate) fn wait_caught(&self, count: usize) {
+    pub fn wait_caught(&self, count: usize) {
         eventually(&format!("{count} frames caught"), Duration::from_secs(20), || {
             self.hub.lock().caught.len() >= count
         });
@@ -420,7 +414,7 @@ impl Proxy {
 
     /// Waits until `count` more replies have passed, or `is_over` is set. On a busy machine, a
     /// client that is always cut before its first reply would make no progress.
-    pub(crate) fn wait_replies(&self, count: usize, is_over: &AtomicBool) {
+    pub fn wait_replies(&self, count: usize, is_over: &AtomicBool) {
         let passed = || self.hub.lock().counts.to_client.requests();
         let goal = passed() + count;
         while passed() < goal && !is_over.load(Ordering::Relaxed) {
@@ -430,23 +424,23 @@ impl Proxy {
 
     /// Waits until a link has lost something: what a sender has sent may not be lost yet.
     #[track_caller]
-    pub(crate) fn wait_lost(&self) {
+    pub fn wait_lost(&self) {
         eventually("something is lost", Duration::from_secs(20), || {
             self.hub.lock().links.iter().any(|link| link.lost.load(Ordering::Relaxed))
         });
     }
 
     /// What passed since the start or the last `reset_counts`.
-    pub(crate) fn counts(&self) -> Counts {
+    pub fn counts(&self) -> Counts {
         self.hub.lock().counts.clone()
     }
 
     /// The frames that passed since the start or the last `reset_counts`, in order.
-    pub(crate) fn seen(&self) -> Vec<Seen> {
+    pub fn seen(&self) -> Vec<Seen> {
         self.hub.lock().seen.clone()
     }
 
-    pub(crate) fn reset_counts(&self) {
+    pub fn reset_counts(&self) {
         self.hub.change(|state| {
             state.counts = Counts::default();
             state.seen.clear();
@@ -454,7 +448,7 @@ impl Proxy {
     }
 
     /// The number of connections that are open now, as far as the proxy knows.
-    pub(crate) fn open(&self) -> usize {
+    pub fn open(&self) -> usize {
         self.hub.lock().links.len()
     }
 

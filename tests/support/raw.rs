@@ -10,26 +10,26 @@ use super::wire::{ConnectRequest, ConnectResponse, In, Out, Stat, op, read_frame
 
 /// A connection with a session. It sends no pings: its session lives 10 s after its last call.
 #[derive(Debug)]
-pub(crate) struct Raw {
+pub struct Raw {
     stream: TcpStream,
     next_xid: i32,
-    pub(crate) session: ConnectResponse,
+    pub session: ConnectResponse,
     /// The notifications read so far: type and path.
-    pub(crate) events: Vec<(i32, String)>,
+    pub events: Vec<(i32, String)>,
 }
 
 /// A reply's header and body.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
-    pub(crate) zxid: i64,
-    pub(crate) err: i32,
-    pub(crate) body: Vec<u8>,
+pub struct Answer {
+    pub zxid: i64,
+    pub err: i32,
+    pub body: Vec<u8>,
 }
 
 impl Raw {
     /// Creates a new session, or panics.
     #[track_caller]
-    pub(crate) fn connect(address: impl ToSocketAddrs) -> Self {
+    pub fn connect(address: impl ToSocketAddrs) -> Self {
         match Self::handshake(address, &ConnectRequest::new()) {
             Ok(raw) => raw,
             Err(error) => panic!("raw client: no session: {error}"),
@@ -38,10 +38,7 @@ impl Raw {
 
     /// Whatever session the server grants for `request`; a refused one has `timeout_ms` 0, a
     /// connection closed without an answer is an error of kind `UnexpectedEof`.
-    pub(crate) fn handshake(
-        address: impl ToSocketAddrs,
-        request: &ConnectRequest,
-    ) -> io::Result<Self> {
+    pub fn handshake(address: impl ToSocketAddrs, request: &ConnectRequest) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(scaled(Duration::from_secs(30))))?;
@@ -52,7 +49,7 @@ impl Raw {
     }
 
     /// One request, one reply. Notifications on the way are kept in `events`.
-    pub(crate) fn call(&mut self, op: i32, body: &[u8]) -> io::Result<Answer> {
+    pub fn call(&mut self, op: i32, body: &[u8]) -> io::Result<Answer> {
         let xid = match op {
             op::PING => xid::PING,
             op::AUTH => xid::AUTH,
@@ -76,79 +73,79 @@ impl Raw {
     }
 
     /// A frame of any content.
-    pub(crate) fn send(&mut self, body: &[u8]) -> io::Result<()> {
+    pub fn send(&mut self, body: &[u8]) -> io::Result<()> {
         self.send_all(&[body])
     }
 
     /// Several frames in one write.
-    pub(crate) fn send_all(&mut self, bodies: &[&[u8]]) -> io::Result<()> {
+    pub fn send_all(&mut self, bodies: &[&[u8]]) -> io::Result<()> {
         let frames = bodies.iter().fold(Out::new(), |out, body| out.buffer(body));
         self.stream.write_all(&frames.0)
     }
 
     /// The next frame of any content; `None` when the server closed.
-    pub(crate) fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
         read_frame(&mut self.stream)
     }
 
     /// Ends the connection, but not the session. [`Self::read`] shows when the server has noticed.
-    pub(crate) fn hang_up(&self) -> io::Result<()> {
+    pub fn hang_up(&self) -> io::Result<()> {
         self.stream.shutdown(Shutdown::Write)
     }
 
     /// How long a read or a write may take from now on; 10 s at first.
-    pub(crate) fn set_limit(&self, limit: Duration) {
+    pub fn set_limit(&self, limit: Duration) {
         self.stream.set_read_timeout(Some(limit)).expect("a limit above 0");
         self.stream.set_write_timeout(Some(limit)).expect("a limit above 0");
     }
 
     /// Creates a node that everybody may change; `flags` as in `CreateMode` (0 persistent, 1
     /// ephemeral, 2 sequential, 3 both). Returns the path.
-    pub(crate) fn create(&mut self, path: &str, data: &[u8], flags: i32) -> Result<String, i32> {
+    pub fn create(&mut self, path: &str, data: &[u8], flags: i32) -> Result<String, i32> {
         let body = Out::new().string(path).buffer(data).open_acl().i32(flags);
         self.ask(op::CREATE, &body, |from| from.string())
     }
 
-    pub(crate) fn get(&mut self, path: &str) -> Result<(Vec<u8>, Stat), i32> {
+    pub fn get(&mut self, path: &str) -> Result<(Vec<u8>, Stat), i32> {
         let body = Out::new().string(path).bool(false);
         self.ask(op::GET_DATA, &body, |from| {
             (from.buffer().unwrap_or_default().to_vec(), from.stat())
         })
     }
 
-    pub(crate) fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<Stat, i32> {
+    pub fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<Stat, i32> {
         let body = Out::new().string(path).buffer(data).i32(version);
         self.ask(op::SET_DATA, &body, |from| from.stat())
     }
 
-    pub(crate) fn delete(&mut self, path: &str, version: i32) -> Result<(), i32> {
+    pub fn delete(&mut self, path: &str, version: i32) -> Result<(), i32> {
         self.ask(op::DELETE, &Out::new().string(path).i32(version), |_| ())
     }
 
-    pub(crate) fn exists(&mut self, path: &str) -> Result<Stat, i32> {
+    pub fn exists(&mut self, path: &str) -> Result<Stat, i32> {
         self.ask(op::EXISTS, &Out::new().string(path).bool(false), |from| from.stat())
     }
 
     /// Names of the children, sorted.
-    pub(crate) fn children(&mut self, path: &str) -> Result<Vec<String>, i32> {
+    pub fn children(&mut self, path: &str) -> Result<Vec<String>, i32> {
         let body = Out::new().string(path).bool(false);
         let mut names = self.ask(op::GET_CHILDREN, &body, |from| from.strings())?;
         names.sort();
         Ok(names)
     }
 
-    pub(crate) fn sync(&mut self, path: &str) -> Result<(), i32> {
+    pub fn sync(&mut self, path: &str) -> Result<(), i32> {
         self.ask(op::SYNC, &Out::new().string(path), |_| ())
     }
 
     /// `addauth digest user:password`.
-    pub(crate) fn auth(&mut self, credential: &str) -> Result<(), i32> {
+    pub fn auth(&mut self, credential: &str) -> Result<(), i32> {
         let body = Out::new().i32(0).string("digest").string(credential);
         self.ask(op::AUTH, &body, |_| ())
     }
 
     /// Ends the session, not only the connection.
-    pub(crate) fn close(mut self) {
+    pub fn close(mut self) {
         // The server may be gone: then the session ends by itself.
         let _ = self.call(op::CLOSE_SESSION, &[]);
     }
@@ -169,7 +166,7 @@ impl Raw {
 
 /// Ends another client's session, which the protocol allows to anyone with its id and password.
 /// That client learns of the expiry when it next connects.
-pub(crate) fn expire(address: impl ToSocketAddrs, session_id: i64, password: &[u8]) {
+pub fn expire(address: impl ToSocketAddrs, session_id: i64, password: &[u8]) {
     let password = password.to_vec();
     let request = ConnectRequest { session_id, password, ..ConnectRequest::new() };
     // Now and then a server hangs up on the second connection of a session instead of answering.

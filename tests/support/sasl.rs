@@ -10,7 +10,7 @@ impl Raw {
     /// Logs in with a password. The error is the server's code, which is 0 if it only has no SASL,
     /// or goes on without it.
     #[track_caller]
-    pub(crate) fn log_in(&mut self, user: &str, password: &str) -> Result<(), i32> {
+    pub fn log_in(&mut self, user: &str, password: &str) -> Result<(), i32> {
         let challenge = String::from_utf8(self.sasl(b"")?.ok_or(0)?).expect("text");
         let nonce = challenge.split("nonce=\"").nth(1).expect("a nonce");
         let nonce = nonce.split('"').next().expect("the nonce's end");
@@ -35,7 +35,7 @@ impl Raw {
     }
 
     /// Sends one token and returns the server's, which may be null.
-    pub(crate) fn sasl(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, i32> {
+    pub fn sasl(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, i32> {
         let answer = self.call(op::SASL, &Out::new().buffer(token).0).expect("an answer");
         if answer.err != 0 {
             return Err(answer.err);
@@ -45,7 +45,7 @@ impl Raw {
 
     /// What the server knows of this session, such as `sasl:alice`.
     #[track_caller]
-    pub(crate) fn who_am_i(&mut self) -> Vec<String> {
+    pub fn who_am_i(&mut self) -> Vec<String> {
         let answer = self.call(op::WHO_AM_I, &[]).expect("an answer");
         let mut from = In(&answer.body);
         (0..from.i32()).map(|_| format!("{}:{}", from.string(), from.string())).collect()

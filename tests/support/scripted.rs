@@ -32,40 +32,40 @@ use super::wire::{ConnectRequest, ConnectResponse, In, Out, code, is_own, op, re
 
 /// A frame that a client sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Request {
+pub struct Request {
     /// Which connection, from 0.
-    pub(crate) connection: usize,
+    pub connection: usize,
     /// 0 for the handshake.
-    pub(crate) xid: i32,
+    pub xid: i32,
     /// [`HANDSHAKE`] for the handshake.
-    pub(crate) op: i32,
+    pub op: i32,
     /// What follows the header.
-    pub(crate) body: Vec<u8>,
-    pub(crate) at: Instant,
+    pub body: Vec<u8>,
+    pub at: Instant,
 }
 
 impl Request {
     /// Whether it is a ping, or the `sync` that a client sends in its place.
-    pub(crate) fn is_heartbeat(&self) -> bool {
+    pub fn is_heartbeat(&self) -> bool {
         self.op == op::PING || self.op == op::SYNC && is_own(self.op, &self.body)
     }
 
     /// The body's first field, for the many operations where it is the path.
-    pub(crate) fn path(&self) -> String {
+    pub fn path(&self) -> String {
         In(&self.body).string()
     }
 }
 
 /// The number under which [`Request`] records a handshake; no operation has it.
-pub(crate) const HANDSHAKE: i32 = 0;
+pub const HANDSHAKE: i32 = 0;
 
 /// The first token of a server that logs a client in with DIGEST-MD5.
-pub(crate) const DIGEST_CHALLENGE: &[u8] =
+pub const DIGEST_CHALLENGE: &[u8] =
     b"realm=\"zk-sasl-md5\",nonce=\"abc\",charset=utf-8,algorithm=md5-sess";
 
 /// The listening server. Dropping it closes all connections and ends all scripts.
 #[derive(Debug)]
-pub(crate) struct Scripted {
+pub struct Scripted {
     address: SocketAddr,
     shared: Arc<Mutex<Shared>>,
     acceptor: Option<JoinHandle<()>>,
@@ -87,12 +87,12 @@ struct Shared {
 
 impl Scripted {
     /// Runs `script` for each connection, with the connection's number.
-    pub(crate) fn start(script: impl Fn(usize, &mut Peer) + Send + Sync + 'static) -> Self {
+    pub fn start(script: impl Fn(usize, &mut Peer) + Send + Sync + 'static) -> Self {
         Self::on(ports::listen(), script)
     }
 
     /// The same, for a listener that is there already.
-    pub(crate) fn on(
+    pub fn on(
         listener: TcpListener,
         script: impl Fn(usize, &mut Peer) + Send + Sync + 'static,
     ) -> Self {
@@ -109,7 +109,7 @@ impl Scripted {
 
     /// Runs the steps of the list at a connection's number; connections beyond it are closed at
     /// once.
-    pub(crate) fn steps(connections: Vec<Vec<Step>>) -> Self {
+    pub fn steps(connections: Vec<Vec<Step>>) -> Self {
         Self::start(move |number, peer| {
             for step in connections.get(number).map(Vec::as_slice).unwrap_or_default() {
                 peer.step(step);
@@ -120,32 +120,32 @@ impl Scripted {
     /// Sets the code with which the server answers the question whether it knows merged reads. It
     /// is an error at first, so that scripts get single reads. 0 means yes, and `None` no answer at
     /// all.
-    pub(crate) fn merging(self, code: impl Into<Option<i32>>) -> Self {
+    pub fn merging(self, code: impl Into<Option<i32>>) -> Self {
         locked(&self.shared).merging = code.into();
         self
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         self.address.to_string()
     }
 
     /// All that the clients have sent, in the order of arrival.
-    pub(crate) fn received(&self) -> Vec<Request> {
+    pub fn received(&self) -> Vec<Request> {
         locked(&self.shared).received.clone()
     }
 
     /// The requests of one operation ([`HANDSHAKE`] for handshakes), in the order of arrival.
-    pub(crate) fn received_of(&self, op: i32) -> Vec<Request> {
+    pub fn received_of(&self, op: i32) -> Vec<Request> {
         self.received().into_iter().filter(|request| request.op == op).collect()
     }
 
     /// Waits until `count` requests of one operation have arrived, and returns them.
     #[track_caller]
-    pub(crate) fn wait_for(&self, op: i32, count: usize) -> Vec<Request> {
+    pub fn wait_for(&self, op: i32, count: usize) -> Vec<Request> {
         eventually(&format!("{count} requests of operation {op}"), LIMIT, || {
             self.received_of(op).len() >= count
         });
@@ -153,13 +153,13 @@ impl Scripted {
     }
 
     /// How many connections were accepted so far.
-    pub(crate) fn connections(&self) -> usize {
+    pub fn connections(&self) -> usize {
         locked(&self.shared).threads.len()
     }
 
     /// Ends, and panics unless every script ran to its end as written (hanging is an end).
     #[track_caller]
-    pub(crate) fn finish(mut self) {
+    pub fn finish(mut self) {
         eventually("all scripts are at their end", LIMIT, || locked(&self.shared).busy == 0);
         self.stop();
         let failures = std::mem::take(&mut locked(&self.shared).failures);
@@ -209,7 +209,7 @@ impl Drop for Scripted {
 
 /// One thing to do, for scripts that are lists.
 #[derive(Clone, Debug)]
-pub(crate) enum Step {
+pub enum Step {
     /// Reads the connect request, grants what is given.
     Handshake(ConnectResponse),
     /// Reads a request of this operation.
@@ -230,7 +230,7 @@ pub(crate) enum Step {
 
 /// The script's end of one connection.
 #[derive(Debug)]
-pub(crate) struct Peer {
+pub struct Peer {
     number: usize,
     stream: TcpStream,
     shared: Arc<Mutex<Shared>>,
@@ -251,7 +251,7 @@ enum Ended {
 impl Peer {
     /// Reads the connect request and grants a session: number 0x100 + the connection's number, or
     /// the one that the client came back with.
-    pub(crate) fn handshake(&mut self) -> ConnectRequest {
+    pub fn handshake(&mut self) -> ConnectRequest {
         let request = self.read_connect();
         let session_id = match request.session_id {
             0 => 0x100 + self.number as i64,
@@ -262,7 +262,7 @@ impl Peer {
     }
 
     /// Reads the connect request, answers nothing.
-    pub(crate) fn read_connect(&mut self) -> ConnectRequest {
+    pub fn read_connect(&mut self) -> ConnectRequest {
         let Some(body) = self.read(Some(LIMIT)) else { self.left("the handshake") };
         let request = ConnectRequest::decode(&body);
         self.record(0, HANDSHAKE, body);
@@ -302,7 +302,7 @@ impl Peer {
 
     /// Reads the four-letter word with which this connection begins; `None`, and nothing read, if
     /// it begins with something else.
-    pub(crate) fn word(&mut self) -> Option<String> {
+    pub fn word(&mut self) -> Option<String> {
         let limit = Some(scaled(LIMIT));
         self.stream.set_read_timeout(limit).expect("a limit above 0");
         let mut word = [0; 4];
@@ -320,24 +320,24 @@ impl Peer {
         Some(String::from_utf8_lossy(&word).into_owned())
     }
 
-    pub(crate) fn grant(&mut self, response: &ConnectResponse) {
+    pub fn grant(&mut self, response: &ConnectResponse) {
         self.grant_with(&response.encode());
     }
 
     /// Sends a connect response of any content.
-    pub(crate) fn grant_with(&mut self, content: &[u8]) {
+    pub fn grant_with(&mut self, content: &[u8]) {
         let first = std::mem::take(&mut self.first_answers);
         self.raw(&Out::new().buffer(content).bytes(&first).0);
     }
 
     /// Whether heartbeats that arrive while the script reads are answered by themselves; they are at
     /// first. An `expect(op::PING)` gets the ping either way.
-    pub(crate) fn answer_pings(&mut self, yes: bool) {
+    pub fn answer_pings(&mut self, yes: bool) {
         self.answer_pings = yes;
     }
 
     /// Reads the next request, which must be of this operation.
-    pub(crate) fn expect(&mut self, op: i32) -> Request {
+    pub fn expect(&mut self, op: i32) -> Request {
         loop {
             let Some(request) = self.next_unanswered() else {
                 self.left(&format!("a request of operation {op}"))
@@ -358,7 +358,7 @@ impl Peer {
     }
 
     /// Reads the next request that is no heartbeat; `None` when the client has closed.
-    pub(crate) fn next(&mut self) -> Option<Request> {
+    pub fn next(&mut self) -> Option<Request> {
         loop {
             let request = self.next_unanswered()?;
             if !request.is_heartbeat() {
@@ -371,7 +371,7 @@ impl Peer {
 
     /// Answers every request with what `answer` returns, until the client closes: zxid, error code
     /// and body. A closed session is answered too, and then its connection is closed.
-    pub(crate) fn serve(&mut self, mut answer: impl FnMut(&Request) -> (i64, i32, Vec<u8>)) {
+    pub fn serve(&mut self, mut answer: impl FnMut(&Request) -> (i64, i32, Vec<u8>)) {
         self.rest();
         while let Some(request) = self.next() {
             let (zxid, err, body) = match request.op {
@@ -386,50 +386,50 @@ impl Peer {
     }
 
     /// Answers `request` with success.
-    pub(crate) fn reply(&mut self, request: &Request, zxid: i64, body: &[u8]) {
+    pub fn reply(&mut self, request: &Request, zxid: i64, body: &[u8]) {
         self.reply_with(request.xid, zxid, 0, body);
     }
 
     /// Reads a SASL token and returns it, and sends another one.
-    pub(crate) fn exchange_tokens(&mut self, answer: &[u8]) -> Vec<u8> {
+    pub fn exchange_tokens(&mut self, answer: &[u8]) -> Vec<u8> {
         let request = self.expect(op::SASL);
         self.reply(&request, 0, &Out::new().buffer(answer).0);
         In(&request.body).buffer().expect("no null token").to_vec()
     }
 
     /// Answers `request` with an error code.
-    pub(crate) fn reply_error(&mut self, request: &Request, err: i32) {
+    pub fn reply_error(&mut self, request: &Request, err: i32) {
         self.reply_with(request.xid, 0, err, &[]);
     }
 
     /// Sends a reply of any header.
-    pub(crate) fn reply_with(&mut self, xid: i32, zxid: i64, err: i32, body: &[u8]) {
+    pub fn reply_with(&mut self, xid: i32, zxid: i64, err: i32, body: &[u8]) {
         self.frame(&reply(xid, zxid, err, body));
     }
 
     /// Sends a notification as servers before 3.9 do, with zxid -1.
-    pub(crate) fn notify(&mut self, kind: i32, path: &str) {
+    pub fn notify(&mut self, kind: i32, path: &str) {
         self.frame(&notification(kind, path));
     }
 
     /// Sends one frame of any content.
-    pub(crate) fn frame(&mut self, content: &[u8]) {
+    pub fn frame(&mut self, content: &[u8]) {
         self.raw(&Out::new().buffer(content).0);
     }
 
     /// Sends bytes as they are: half a frame, several, nonsense.
-    pub(crate) fn raw(&mut self, bytes: &[u8]) {
+    pub fn raw(&mut self, bytes: &[u8]) {
         if self.stream.write_all(bytes).is_err() {
             self.left("bytes to be taken");
         }
     }
 
-    pub(crate) fn delay(&self, time: Duration) {
+    pub fn delay(&self, time: Duration) {
         thread::sleep(scaled(time));
     }
 
     /// Reads and records what comes, and answers nothing, not even pings, until the client closes.
-    pub(crate) fn hang(&mut self) {
+    pub fn hang(&mut self) {
         self.rest();
         while let Some(body) = self.read(None) {
             self.record_request(body);
@@ -437,7 +437,7 @@ impl Peer {
     }
 
     /// Answers pings only, until the client closes its session or its connection.
-    pub(crate) fn idle(&mut self) {
+    pub fn idle(&mut self) {
         self.rest();
         while let Some(request) = self.next() {
             if request.op == op::CLOSE_SESSION {
@@ -448,24 +448,24 @@ impl Peer {
     }
 
     /// Closes the connection in both directions. What was sent arrives first.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         // The client may have been faster.
         let _ = self.stream.shutdown(Shutdown::Both);
     }
 
     /// Stops sending; goes on receiving.
-    pub(crate) fn half_close(&self) {
+    pub fn half_close(&self) {
         let _ = self.stream.shutdown(Shutdown::Write);
     }
 
     /// Waits until the client has sent more than was read.
-    pub(crate) fn await_unread(&self) {
+    pub fn await_unread(&self) {
         let _ = self.stream.peek(&mut [0]);
     }
 
     /// Waits until the client sends something, and then resets the connection (RST): closing a
     /// socket with unread bytes does that. Ends the script.
-    pub(crate) fn reset(&self) {
+    pub fn reset(&self) {
         self.await_unread();
         // Another handle to the same socket would keep it open.
         locked(&self.shared).streams.retain(|(number, _)| *number != self.number);
@@ -534,12 +534,12 @@ impl Peer {
 }
 
 /// The content of a reply's frame.
-pub(crate) fn reply(xid: i32, zxid: i64, err: i32, body: &[u8]) -> Vec<u8> {
+pub fn reply(xid: i32, zxid: i64, err: i32, body: &[u8]) -> Vec<u8> {
     Out::new().i32(xid).i64(zxid).i32(err).bytes(body).0
 }
 
 /// The content of a notification's frame, as servers before 3.9 send it.
-pub(crate) fn notification(kind: i32, path: &str) -> Vec<u8> {
+pub fn notification(kind: i32, path: &str) -> Vec<u8> {
     const CONNECTED: i32 = 3;
     let header = Out::new().i32(xid::NOTIFICATION).i64(-1).i32(0);
     header.i32(kind).i32(CONNECTED).string(path).0

@@ -8,53 +8,53 @@ use super::server::Options;
 impl Options {
     /// TLS, and plain connections at the same port, as the witnesses use them. Clients need no
     /// certificate.
-    pub(crate) fn tls(self) -> Self {
+    pub fn tls(self) -> Self {
         self.secured("--tls")
     }
 
     /// The same, but over TLS the server wants a certificate of its clients.
-    pub(crate) fn mtls(self) -> Self {
+    pub fn mtls(self) -> Self {
         self.secured("--mtls")
     }
 
     /// `need`, `want` or `none`.
-    pub(crate) fn client_auth(self, what: &str) -> Self {
+    pub fn client_auth(self, what: &str) -> Self {
         self.config(&format!("ssl.clientAuth={what}"))
     }
 
     /// Shows this certificate to the clients.
-    pub(crate) fn identity(self, identity: &Identity) -> Self {
+    pub fn identity(self, identity: &Identity) -> Self {
         self.config(&format!("ssl.keyStore.location={}", identity.both.display()))
     }
 
     /// Speaks TLS 1.2 only.
-    pub(crate) fn only_tls_1_2(self) -> Self {
+    pub fn only_tls_1_2(self) -> Self {
         self.versions("TLSv1.2")
     }
 
     /// Speaks TLS 1.3 only.
-    pub(crate) fn only_tls_1_3(self) -> Self {
+    pub fn only_tls_1_3(self) -> Self {
         self.versions("TLSv1.3")
     }
 
     /// Speaks TLS 1.2 and 1.3.
-    pub(crate) fn both_tls_versions(self) -> Self {
+    pub fn both_tls_versions(self) -> Self {
         self.versions("TLSv1.3,TLSv1.2")
     }
 
     /// Clients log in with a password: `alice` with `alice-secret`, `bob` with `bob-secret`. Other
     /// clients are anonymous.
-    pub(crate) fn sasl(self) -> Self {
+    pub fn sasl(self) -> Self {
         self.secured("--sasl")
     }
 
     /// Clients that do not log in are refused at their first request.
-    pub(crate) fn login_required(self) -> Self {
+    pub fn login_required(self) -> Self {
         self.config("sessionRequireClientSASLAuth=true")
     }
 
     /// Clients whose login fails are anonymous.
-    pub(crate) fn failed_logins_allowed(self) -> Self {
+    pub fn failed_logins_allowed(self) -> Self {
         self.flag("-Dzookeeper.allowSaslFailedClients=true")
     }
 

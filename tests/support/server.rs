@@ -26,16 +26,16 @@ use std::time::Duration;
 use std::{fmt, fs, thread};
 
 use self::apache::Jvm;
-pub(crate) use self::options::Options;
+pub use self::options::Options;
 #[allow(unused_imports, reason = "not every test program needs them")]
-pub(crate) use self::watchdog::{Ward, temporary_directory};
+pub use self::watchdog::{Ward, temporary_directory};
 use super::raw::Raw;
 use super::txnlog::Txn;
 use super::wait::{eventually, eventually_some, scaled};
 use super::world::{self, World};
 
 /// Whether the servers are those of the feature `testing`, instead of Apache's.
-pub(crate) fn is_embedded() -> bool {
+pub fn is_embedded() -> bool {
     !std::env::var("ZK_TEST_APACHE").is_ok_and(|value| value == "1")
 }
 
@@ -46,22 +46,22 @@ fn needs_apache(what: &str) -> ! {
 }
 
 /// Whether servers accept TLS and logins, beside plain connections, where a test says nothing else.
-pub(crate) fn is_secured() -> bool {
+pub fn is_secured() -> bool {
     std::env::var("ZK_TEST_SECURED").is_ok_and(|value| value == "1")
 }
 
 /// One server, standalone.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub struct Server {
     nodes: Nodes,
 }
 
 impl Server {
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self::with(&Options::new())
     }
 
-    pub(crate) fn with(options: &Options) -> Self {
+    pub fn with(options: &Options) -> Self {
         Self { nodes: Nodes::start(1, false, options) }
     }
 }
@@ -78,18 +78,18 @@ impl Deref for Server {
 /// `ZK_TEST_SERVERS` servers: a follower, or sometimes the leader. Clients of one member see each
 /// other's writes at once, as on a standalone server, but the writes go through the leader.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub struct Place {
     nodes: Nodes,
     met: Vec<usize>,
 }
 
 impl Place {
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self::with(&Options::new())
     }
 
     /// Starts from a forged transaction log.
-    pub(crate) fn start_with_log(log: Vec<u8>) -> Self {
+    pub fn start_with_log(log: Vec<u8>) -> Self {
         Self::with(&Options::new().log(log))
     }
 
@@ -125,47 +125,47 @@ impl Deref for Place {
 /// An ensemble, with reconfig enabled; of one, where a test needs reconfig and no
 /// failover.
 #[derive(Debug)]
-pub(crate) struct Ensemble {
+pub struct Ensemble {
     nodes: Nodes,
 }
 
 impl Ensemble {
-    pub(crate) fn start(count: usize) -> Self {
+    pub fn start(count: usize) -> Self {
         Self::with(count, &Options::new())
     }
 
-    pub(crate) fn with(count: usize, options: &Options) -> Self {
+    pub fn with(count: usize, options: &Options) -> Self {
         Self { nodes: Nodes::start(count, true, options) }
     }
 
     /// `host:port,host:port,...` of all nodes, running or not.
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         let hosts: Vec<String> = self.nodes().iter().map(Node::connect_string).collect();
         hosts.join(",")
     }
 
     /// In the order of their ids, which begin at 1.
-    pub(crate) fn nodes(&self) -> &[Node] {
+    pub fn nodes(&self) -> &[Node] {
         &self.nodes.list
     }
 
     /// The node that leads; waits for an election under way.
     #[track_caller]
-    pub(crate) fn leader(&self) -> &Node {
+    pub fn leader(&self) -> &Node {
         eventually_some("one node leads", Duration::from_secs(30), || {
             self.nodes().iter().find(|node| node.mode().as_deref() == Some("leader"))
         })
     }
 
     /// The nodes that follow just now, without waiting.
-    pub(crate) fn followers(&self) -> Vec<&Node> {
+    pub fn followers(&self) -> Vec<&Node> {
         let follows = |node: &&Node| node.mode().as_deref() == Some("follower");
         self.nodes().iter().filter(follows).collect()
     }
 
     /// A node that follows; waits for an election under way.
     #[track_caller]
-    pub(crate) fn follower(&self) -> &Node {
+    pub fn follower(&self) -> &Node {
         eventually_some("one node follows", Duration::from_secs(30), || {
             self.followers().first().copied()
         })
@@ -173,7 +173,7 @@ impl Ensemble {
 
     /// Waits until every running node serves.
     #[track_caller]
-    pub(crate) fn wait_ready(&self) {
+    pub fn wait_ready(&self) {
         for node in self.nodes().iter().filter(|node| node.host.runs()) {
             node.wait_ready();
         }
@@ -181,7 +181,7 @@ impl Ensemble {
 }
 
 /// The data of a server, by the names of its files.
-pub(crate) type Files = BTreeMap<OsString, Vec<u8>>;
+pub type Files = BTreeMap<OsString, Vec<u8>>;
 
 /// What runs a server. [`Node`] documents the methods.
 trait Host: fmt::Debug + Send + Sync {
@@ -203,7 +203,7 @@ trait Host: fmt::Debug + Send + Sync {
 
 /// One server.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub struct Node {
     id: usize,
     port: u16,
     /// Another one if `port` speaks only TLS.
@@ -213,20 +213,20 @@ pub(crate) struct Node {
 
 impl Node {
     /// 1, 2, 3 ... in its ensemble.
-    pub(crate) fn id(&self) -> usize {
+    pub fn id(&self) -> usize {
         self.id
     }
 
     /// Where clients connect.
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
 
-    pub(crate) fn port(&self) -> u16 {
+    pub fn port(&self) -> u16 {
         self.port
     }
 
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         self.address().to_string()
     }
 
@@ -235,92 +235,92 @@ impl Node {
     }
 
     /// The process, if one was started and not killed.
-    pub(crate) fn pid(&self) -> Option<u32> {
+    pub fn pid(&self) -> Option<u32> {
         self.jvm().pid()
     }
 
     /// What the server said, over all its lives.
-    pub(crate) fn log_path(&self) -> PathBuf {
+    pub fn log_path(&self) -> PathBuf {
         self.jvm().log_path()
     }
 
     /// Where the transaction logs and snapshots are.
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.jvm().data()
     }
 
     /// All transactions of this server, oldest first. See [`super::txnlog`] for ensembles.
     #[track_caller]
-    pub(crate) fn transactions(&self) -> Vec<Txn> {
+    pub fn transactions(&self) -> Vec<Txn> {
         self.host.transactions_since(0)
     }
 
     /// A copy of the data, with every write that the server has confirmed.
-    pub(crate) fn files(&self) -> Files {
+    pub fn files(&self) -> Files {
         self.host.files()
     }
 
     /// Replaces the data of a server that does not run. Without files, it starts empty.
-    pub(crate) fn replace_files(&self, files: &Files) {
+    pub fn replace_files(&self, files: &Files) {
         self.host.replace_files(files);
     }
 
     /// Cuts an embedded server off from the other members, or lets it join them again.
-    pub(crate) fn isolate(&self, is_isolated: bool) {
+    pub fn isolate(&self, is_isolated: bool) {
         self.host.isolate(is_isolated);
     }
 
     /// Ends the process as a crash does: kill -9.
-    pub(crate) fn kill(&self) {
+    pub fn kill(&self) {
         self.host.kill();
     }
 
     /// Stops the process without ending it (SIGSTOP): its connections stay open, and silent.
-    pub(crate) fn pause(&self) {
+    pub fn pause(&self) {
         self.host.pause();
     }
 
     /// Lets a paused process go on.
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         self.host.resume();
     }
 
     /// Ends the process politely; by force when it takes more than 5 s.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.host.stop();
     }
 
     /// Starts the process again, at the same port with the same data, and does not wait.
-    pub(crate) fn launch(&self) {
+    pub fn launch(&self) {
         self.host.launch();
     }
 
     /// Stops the process if it runs, starts it again and waits until it serves.
     #[track_caller]
-    pub(crate) fn restart(&self) {
+    pub fn restart(&self) {
         self.stop();
         self.launch();
         self.wait_ready();
     }
 
     /// Adds a line to zoo.cfg, like [`Options::config`], which counts from the next start on.
-    pub(crate) fn config(&self, line: &str) {
+    pub fn config(&self, line: &str) {
         apache::append(&self.jvm().home.join("zoo.cfg"), &format!("{line}\n"));
     }
 
     /// From the next start on, clients log in with a password, as one of these users and no others.
-    pub(crate) fn users(&self, users: &[(&str, &str)]) {
+    pub fn users(&self, users: &[(&str, &str)]) {
         fs::write(self.jvm().home.join("jaas.conf"), options::jaas(users)).expect("our own file");
     }
 
     /// Waits until the server serves; panics with its log when it dies or takes a minute.
     #[track_caller]
-    pub(crate) fn wait_ready(&self) {
+    pub fn wait_ready(&self) {
         self.host.wait_ready(self);
     }
 
     /// `leader`, `follower`, `standalone`, `read-only` ..., or `None` while it does not serve.
-    pub(crate) fn mode(&self) -> Option<String> {
+    pub fn mode(&self) -> Option<String> {
         // A killed server has no mode, even if another process has its port now.
         if !self.host.runs() {
             return None;
@@ -332,7 +332,7 @@ impl Node {
 
     /// The major and minor version. `ZOOKEEPER_HOME` may select a release that behaves differently.
     #[track_caller]
-    pub(crate) fn version(&self) -> (u32, u32) {
+    pub fn version(&self) -> (u32, u32) {
         let text = self.four_letter("srvr").expect("serves");
         let version = text.lines().find_map(|line| line.strip_prefix("Zookeeper version: "));
         let mut numbers = version.expect("a version").split('.').map(str::parse);
@@ -343,7 +343,7 @@ impl Node {
     }
 
     /// How many sessions watch the data of the node at `path`, or that it exists.
-    pub(crate) fn watchers(&self, path: &str) -> usize {
+    pub fn watchers(&self, path: &str) -> usize {
         let text = self.four_letter("wchp").expect("serves");
         let mut count = 0;
         let mut is_there = false;
@@ -356,7 +356,7 @@ impl Node {
     }
 
     /// Sends a four-letter word and returns the whole answer.
-    pub(crate) fn four_letter(&self, word: &str) -> io::Result<String> {
+    pub fn four_letter(&self, word: &str) -> io::Result<String> {
         self.four_letter_timeout(word, Duration::from_secs(20))
     }
 
@@ -372,7 +372,7 @@ impl Node {
 
     /// A witness's connection to this server.
     #[track_caller]
-    pub(crate) fn raw(&self) -> Raw {
+    pub fn raw(&self) -> Raw {
         Raw::connect(self.plain_address())
     }
 
@@ -435,33 +435,33 @@ impl Drop for Nodes {
 
 /// One test's subtree on the shared server: `host:port/name`.
 #[derive(Debug)]
-pub(crate) struct Chroot {
+pub struct Chroot {
     path: String,
     server: &'static Node,
     world: World,
 }
 
 impl Chroot {
-    pub(crate) fn connect_string(&self) -> String {
+    pub fn connect_string(&self) -> String {
         format!("{}{}", self.server().connect_string(), self.path)
     }
 
-    pub(crate) fn world(&self) -> &World {
+    pub fn world(&self) -> &World {
         &self.world
     }
 
     /// The chroot's path, as a witness without chroot sees it.
-    pub(crate) fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         &self.path
     }
 
-    pub(crate) fn server(&self) -> &'static Node {
+    pub fn server(&self) -> &'static Node {
         self.server
     }
 
     /// The server's transactions since the chroot was created, those of other tests included.
     #[track_caller]
-    pub(crate) fn transactions(&self) -> Vec<Txn> {
+    pub fn transactions(&self) -> Vec<Txn> {
         let mut raw = self.server.raw();
         let created = raw.exists(&self.path).expect("the chroot").czxid;
         raw.close();
@@ -479,7 +479,7 @@ impl Drop for Chroot {
 
 /// A new empty node on the shared server, for one test: other tests neither see nor disturb it.
 #[track_caller]
-pub(crate) fn fresh_chroot() -> Chroot {
+pub fn fresh_chroot() -> Chroot {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
     // The path contains the test's name, which helps to read the server's log.
@@ -494,14 +494,14 @@ pub(crate) fn fresh_chroot() -> Chroot {
 }
 
 /// The server that all non-destructive tests of this process share.
-pub(crate) fn shared() -> &'static Place {
+pub fn shared() -> &'static Place {
     static SHARED: OnceLock<Place> = OnceLock::new();
     SHARED.get_or_init(Place::start)
 }
 
 /// Waits until a server's `mntr` (or other word) shows `line` somewhere.
 #[track_caller]
-pub(crate) fn eventually_says(node: &Node, word: &str, line: &str) {
+pub fn eventually_says(node: &Node, word: &str, line: &str) {
     eventually(&format!("{word} says {line:?}"), Duration::from_secs(30), || {
         node.four_letter(word).is_ok_and(|text| text.contains(line))
     });

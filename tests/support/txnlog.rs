@@ -21,31 +21,31 @@ use super::wire::{In, op};
 
 /// One transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Txn {
-    pub(crate) session: i64,
+pub struct Txn {
+    pub session: i64,
     /// The request's xid.
-    pub(crate) cxid: i32,
-    pub(crate) zxid: i64,
-    pub(crate) time_ms: i64,
+    pub cxid: i32,
+    pub zxid: i64,
+    pub time_ms: i64,
     /// The request's operation; [`op::ERROR`] if it failed.
-    pub(crate) op: i32,
+    pub op: i32,
     /// What it changed, in order: several for a multi, none for sessions and failures.
-    pub(crate) changes: Vec<Change>,
+    pub changes: Vec<Change>,
     /// Why it failed; for a multi, of the member that did.
-    pub(crate) err: Option<i32>,
+    pub err: Option<i32>,
 }
 
 /// One change of the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub struct Change {
     /// [`op::CREATE`], [`op::DELETE`], [`op::SET_DATA`] ...
-    pub(crate) op: i32,
-    pub(crate) path: String,
+    pub op: i32,
+    pub path: String,
     /// What was written, of creates and setData; `None` also for NULL.
-    pub(crate) data: Option<Vec<u8>>,
+    pub data: Option<Vec<u8>>,
     /// The version after the change, of setData and setACL; the parent's cversion, of creates.
     /// The history of the embedded server has none, and gives -1.
-    pub(crate) version: i32,
+    pub version: i32,
 }
 
 /// The transactions in a server's data directory from this zxid on, oldest first.
@@ -53,12 +53,12 @@ pub(crate) struct Change {
 /// A file may end in a torn record, because the server is writing it or was killed meanwhile. The
 /// server has not acknowledged that record and skips it at its next start, so it is left out.
 #[track_caller]
-pub(crate) fn read_since(data: &Path, zxid: i64) -> Vec<Txn> {
+pub fn read_since(data: &Path, zxid: i64) -> Vec<Txn> {
     eventually_some("the log's files can be read", Duration::from_secs(5), || try_read(data, zxid))
 }
 
 /// The transactions that changed `path`, oldest first.
-pub(crate) fn of_path<'a>(log: &'a [Txn], path: &str) -> Vec<&'a Txn> {
+pub fn of_path<'a>(log: &'a [Txn], path: &str) -> Vec<&'a Txn> {
     log.iter().filter(|txn| txn.changes.iter().any(|change| change.path == path)).collect()
 }
 
@@ -85,7 +85,7 @@ fn try_read(data: &Path, since: i64) -> Option<Vec<Txn>> {
 }
 
 /// The transactions of one file, without a torn one at its end.
-pub(crate) fn parse(file: &[u8]) -> Vec<Txn> {
+pub fn parse(file: &[u8]) -> Vec<Txn> {
     parse_since(file, 0)
 }
 

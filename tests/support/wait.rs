@@ -6,23 +6,19 @@ use std::time::{Duration, Instant};
 /// Waits until `condition` holds. Panics with `what` after `timeout` (scaled), but not before 20 s:
 /// a busy machine may need that long, and only a failing test waits for all of it.
 #[track_caller]
-pub(crate) fn eventually(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
+pub fn eventually(what: &str, timeout: Duration, mut condition: impl FnMut() -> bool) {
     eventually_some(what, timeout, || condition().then_some(()));
 }
 
 /// Waits until `find` returns a value, as [`eventually`] waits.
 #[track_caller]
-pub(crate) fn eventually_some<T>(
-    what: &str,
-    timeout: Duration,
-    find: impl FnMut() -> Option<T>,
-) -> T {
+pub fn eventually_some<T>(what: &str, timeout: Duration, find: impl FnMut() -> Option<T>) -> T {
     within(what, scaled(timeout.max(Duration::from_secs(20))), find)
 }
 
 /// Waits until `find` returns a value; panics with its name when `timeout` has passed, exactly.
 #[track_caller]
-pub(crate) fn within<T>(what: &str, timeout: Duration, mut find: impl FnMut() -> Option<T>) -> T {
+pub fn within<T>(what: &str, timeout: Duration, mut find: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     // Most conditions hold within a millisecond or not for a long time.
     let mut pause = Duration::from_micros(200);
@@ -38,7 +34,7 @@ pub(crate) fn within<T>(what: &str, timeout: Duration, mut find: impl FnMut() ->
 
 /// `time` multiplied by `ZK_TEST_TIMING`, for machines slower than the one where it was chosen.
 /// Defaults to 1.
-pub(crate) fn scaled(time: Duration) -> Duration {
+pub fn scaled(time: Duration) -> Duration {
     let factor = std::env::var("ZK_TEST_TIMING").ok();
     let factor = factor.map_or(1.0, |text| {
         let factor = text.parse::<f64>().ok();

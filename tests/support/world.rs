@@ -20,17 +20,17 @@ use std::time::{Duration, Instant};
 
 /// One test's world.
 #[derive(Debug)]
-pub(crate) struct World {
+pub struct World {
     /// Whether servers are called `localhost`.
-    pub(crate) by_name: bool,
+    pub by_name: bool,
     /// Whether the chroot is set apart from the connect string.
-    pub(crate) chroot_later: bool,
+    pub chroot_later: bool,
     _busy: Option<Busy>,
 }
 
 impl World {
     /// Draws the world of the calling test, which its thread's name identifies.
-    pub(crate) fn draw() -> Self {
+    pub fn draw() -> Self {
         let mut dice = dice();
         let by_name = dice.bool();
         let chroot_later = dice.bool();
@@ -45,7 +45,7 @@ impl World {
 }
 
 /// What this run of the tests was drawn from.
-pub(crate) fn seed() -> u64 {
+pub fn seed() -> u64 {
     static SEED: OnceLock<u64> = OnceLock::new();
     *SEED.get_or_init(|| {
         let given = std::env::var("ZK_TEST_WORLD").ok();
@@ -55,14 +55,14 @@ pub(crate) fn seed() -> u64 {
 }
 
 /// Random numbers for the test that calls: others in each run, and others for each test.
-pub(crate) fn dice() -> fastrand::Rng {
+pub fn dice() -> fastrand::Rng {
     let mut hasher = DefaultHasher::new();
     (seed(), thread::current().name()).hash(&mut hasher);
     fastrand::Rng::with_seed(hasher.finish())
 }
 
 /// Something to store, where its size does not matter: the same in all tests of a run.
-pub(crate) fn value() -> &'static str {
+pub fn value() -> &'static str {
     static VALUE: OnceLock<String> = OnceLock::new();
     VALUE.get_or_init(|| {
         let len = [0, 3_000, 3_000, 100_000][fastrand::Rng::with_seed(seed()).usize(..4)];

@@ -15,8 +15,8 @@ mod recipes;
 #[path = "../offline/fixtures.rs"]
 #[allow(dead_code, reason = "these tests use only a part of it")]
 mod fixtures;
-#[path = "../support/mod.rs"]
-mod support;
+
+use test_support as support;
 
 /// Runs `test` in virtual time, with several seeds.
 ///

@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 
 use super::watchdog::{end, temporary_directory, watchdog};
 use super::{Files, Host, Node, Nodes, Options, is_secured};
-use crate::support::process::{self, signal};
-use crate::support::txnlog::{self, Txn};
-use crate::support::wait::scaled;
-use crate::support::{certificates, ports};
+use crate::process::{self, signal};
+use crate::txnlog::{self, Txn};
+use crate::wait::scaled;
+use crate::{certificates, ports};
 
 pub(super) fn start(count: usize, ensemble: bool, options: &Options) -> Nodes {
     let is_plain = options.secured.is_empty();
@@ -51,7 +51,7 @@ fn prepare(count: usize, ensemble: bool, options: &Options) -> Nodes {
     let own = if ensemble { 3 * count } else { count };
     let mut ports = ports::free(own + if options.tls_port { count } else { 0 });
     let tls_ports = ports.split_off(own);
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/zk-server");
+    let script = crate::repository().join("scripts/zk-server");
     let mut command = Command::new("bash");
     command.arg(script).arg("prepare").args(&options.secured).arg(&base);
     if options.secured.iter().any(|option| option.ends_with("tls")) {
@@ -267,7 +267,7 @@ impl Jvm {
 
 #[derive(Debug)]
 enum Trouble {
-    Died(String),
+    Died(#[expect(dead_code, reason = "a panic prints it")] String),
     PortTaken,
     Slow,
 }

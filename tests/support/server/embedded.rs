@@ -9,12 +9,12 @@ use zookeeper_blocking::testing::{
 };
 
 use super::{Files, Host, Jvm, Node, Nodes, Options, is_secured, needs_apache};
-use crate::support::forge::AUTO;
-use crate::support::raw::Raw;
-use crate::support::txnlog::{self, Txn};
-use crate::support::wait::eventually;
-use crate::support::wire::op;
-use crate::support::world;
+use crate::forge::AUTO;
+use crate::raw::Raw;
+use crate::txnlog::{self, Txn};
+use crate::wait::eventually;
+use crate::wire::op;
+use crate::world;
 
 pub(super) fn start(count: usize, options: &Options) -> Nodes {
     let ensemble = Arc::new(builder(options).members(count).start().expect("loopback ports"));

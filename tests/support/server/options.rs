@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::support::kerberos::Kdc;
+use crate::kerberos::Kdc;
 
 /// What differs from the usual configuration.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Options {
+pub struct Options {
     pub(super) config: String,
     pub(super) flags: Vec<String>,
     pub(super) log: Option<Vec<u8>>,
@@ -16,52 +16,52 @@ pub(crate) struct Options {
     pub(super) kerberos: Option<PathBuf>,
 }
 
-/// See also [`crate::support::secured`].
+/// See also [`crate::secured`].
 impl Options {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::default()
     }
 
     /// Adds a line to each zoo.cfg; a key set twice has its last value.
-    pub(crate) fn config(mut self, line: &str) -> Self {
+    pub fn config(mut self, line: &str) -> Self {
         self.config.push_str(line);
         self.config.push('\n');
         self
     }
 
     /// Adds an argument of the Java machine, such as `-Djute.maxbuffer=4000`.
-    pub(crate) fn flag(mut self, flag: &str) -> Self {
+    pub fn flag(mut self, flag: &str) -> Self {
         self.flags.push(flag.to_owned());
         self
     }
 
-    /// Starts from this transaction log (see [`crate::support::forge`]) instead of from nothing.
-    pub(crate) fn log(mut self, log: Vec<u8>) -> Self {
+    /// Starts from this transaction log (see [`crate::forge`]) instead of from nothing.
+    pub fn log(mut self, log: Vec<u8>) -> Self {
         self.log = Some(log);
         self
     }
 
     /// Clients log in with a password, as one of these users and no others.
-    pub(crate) fn users(mut self, users: &[(&str, &str)]) -> Self {
+    pub fn users(mut self, users: &[(&str, &str)]) -> Self {
         self.users = Some(jaas(users));
         self.secured("--sasl")
     }
 
     /// Clients log in with tickets of this KDC.
-    pub(crate) fn kerberos(mut self, kdc: &Kdc) -> Self {
+    pub fn kerberos(mut self, kdc: &Kdc) -> Self {
         self.kerberos = Some(kdc.home().to_owned());
         self.secured("--kerberos")
     }
 
     /// Secures the servers by an option of `scripts/zk-server`, such as `--tls`.
-    pub(crate) fn secured(mut self, option: &'static str) -> Self {
+    pub fn secured(mut self, option: &'static str) -> Self {
         self.secured.push(option);
         self
     }
 
     /// Clients connect to a port that speaks nothing but TLS. (The witnesses and the four-letter
     /// words of this module go to another one.)
-    pub(crate) fn tls_port(mut self) -> Self {
+    pub fn tls_port(mut self) -> Self {
         self.tls_port = true;
         self.config("client.portUnification=false")
     }

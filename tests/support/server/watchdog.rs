@@ -57,10 +57,10 @@ pub(super) fn watchdog() -> &'static Watchdog {
 /// A process that a test started, and that must not outlive it: not even if it is stopped, and the
 /// test process is killed.
 #[derive(Debug)]
-pub(crate) struct Ward(Child);
+pub struct Ward(Child);
 
 impl Ward {
-    pub(crate) fn start(command: &mut Command) -> Self {
+    pub fn start(command: &mut Command) -> Self {
         let child = command.spawn().expect("starts");
         watchdog().note("run", child.id());
         Self(child)
@@ -96,7 +96,7 @@ pub(super) fn end(child: &mut Child) {
 }
 
 /// A new directory, which the watchdog removes after the end of this process.
-pub(crate) fn temporary_directory() -> PathBuf {
+pub fn temporary_directory() -> PathBuf {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let directory = loop {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);

@@ -19,26 +19,32 @@
 //! | [`fork`] | checks in a forked child |
 //! | [`log_lines`] | what the library writes to the log |
 //! | [`world`] | the random environment of a test |
-//!
-//! Each test binary includes the whole module, and uses only a part of it.
-#![allow(dead_code)]
 
-pub(crate) mod certificates;
-pub(crate) mod forge;
+// Some functions exist only on Linux.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
+
+pub mod certificates;
+pub mod forge;
 #[cfg(unix)]
-pub(crate) mod fork;
-pub(crate) mod keeper;
-pub(crate) mod kerberos;
-pub(crate) mod log_lines;
-pub(crate) mod ports;
-pub(crate) mod process;
-pub(crate) mod proxy;
-pub(crate) mod raw;
-pub(crate) mod sasl;
-pub(crate) mod scripted;
-pub(crate) mod secured;
-pub(crate) mod server;
-pub(crate) mod txnlog;
-pub(crate) mod wait;
-pub(crate) mod wire;
-pub(crate) mod world;
+pub mod fork;
+pub mod keeper;
+pub mod kerberos;
+pub mod log_lines;
+pub mod ports;
+pub mod process;
+pub mod proxy;
+pub mod raw;
+pub mod sasl;
+pub mod scripted;
+pub mod secured;
+pub mod server;
+pub mod txnlog;
+pub mod wait;
+pub mod wire;
+pub mod world;
+
+/// Returns the top directory of the repository.
+fn repository() -> &'static std::path::Path {
+    let support = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    support.ancestors().nth(2).expect("this crate is in tests/support")
+}
