@@ -1,8 +1,8 @@
 //! The names of release ea59663 that the API has since replaced.
 //!
 //! They are hidden from the documentation, and forward to the current API. Each behaves as it did
-//! in that release. [`guide::upgrading`](crate::guide::upgrading) lists what cannot be kept, and
-//! `tests/releases` uses every name.
+//! in that release. [`guide::upgrading_from_0_1_0`](crate::guide::upgrading_from_0_1_0) lists what
+//! cannot be kept, and `tests/releases` uses every name.
 //!
 //! | file | what it contains |
 //! |---|---|

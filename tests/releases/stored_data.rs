@@ -78,7 +78,7 @@ fn plain_queues(zk: &Client) -> Result<()> {
             (b"", Some(999)),
         ],
     );
-    // The first release served the first two in the other order; see `guide::upgrading`.
+    // The first release served the first two in the other order; see `guide::upgrading_from_0_1_0`.
     assert_items(
         &queue("curator", QueueKind::CuratorPriority),
         &[
