@@ -124,6 +124,7 @@ fn manual_pages_are_written() {
         zkctl-acl-add.1
         zkctl-acl-get.1
         zkctl-acl-rm.1
+        $ find $TMP/man1 -size 0
         $ zkctl man | head -3 | tail -1
         .TH zkctl 1  "zkctl 0.1.[..]" 
         $ zkctl man /dev/null/man
