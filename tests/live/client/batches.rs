@@ -149,27 +149,6 @@ fn replies_before_a_cut_are_returned_and_the_rest_is_unknown() {
 }
 
 #[test]
-fn a_batch_keeps_its_deadline_and_its_place_among_other_calls() {
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let zk = through(&proxy, &chroot).connect().expect("serves");
-    // One session is answered in order: the read behind the batch sees it all.
-    let created = zk.submit_all((0..500).map(|n| op::Create::new(name(n)))).expect("sound");
-    let children = zk.get_children("/").expect("there");
-    assert_eq!(children.len(), 500);
-    assert!(created.wait().iter().all(Result::is_ok));
-
-    proxy.once(Way::ToServer, Pick::Op(opcode::SET_DATA), 1, Act::Hold);
-    let soon = zk.with_timeout(Duration::from_millis(300));
-    let set =
-        soon.submit_all((0..10).map(|n| op::SetData::new(name(n), "x").version(Version::Any)));
-    let ended = set.expect("sound").wait();
-    assert!(ended.iter().all(|set| matches!(set, Err(Error::Timeout { .. }))), "{ended:?}");
-    proxy.heal();
-    zk.get_data(&name(0)).expect("the answers that came late belong to nobody");
-}
-
-#[test]
 #[ignore = "takes long; use scripts/test"]
 fn ten_thousand_creates_in_one_batch() {
     // One deadline covers all of them, and the server may be busy.

@@ -213,29 +213,6 @@ fn rounds_follow_each_other_and_the_price_is_small() {
 }
 
 #[test]
-fn ready_node_of_an_earlier_time_lets_nobody_in() {
-    let env = TestEnv::new();
-    let clients: Vec<_> = (0..3).map(|_| env.client()).collect();
-    clients[0].ensure_path("/a/double/ready").expect("made");
-    let first = enter(&double(&clients[0], 3));
-    await_members(&env, 1);
-    let second = enter(&double(&clients[1], 3));
-    await_members(&env, 2);
-    thread::sleep(ms(100));
-    // Kazoo counts three children here, and passes.
-    assert!(!first.is_finished() && !second.is_finished());
-    assert!(double(&clients[2], 4).try_enter().expect("answered").is_none());
-    await_members(&env, 2);
-    let third = double(&clients[2], 3).enter().expect("complete");
-    let inside = [first.join().expect("no panic"), second.join().expect("no panic"), third];
-    let leaving = inside.map(|inside| thread::spawn(move || inside.leave()));
-    for leaving in leaving {
-        leaving.join().expect("no panic").expect("all leave");
-    }
-    assert_eq!(children(&env, "/a/double"), Vec::<String>::new());
-}
-
-#[test]
 fn member_that_dies_while_others_wait_counts_no_more() {
     let env = TestEnv::new();
     let (dying, staying) = (env.client(), env.client());

@@ -11,7 +11,7 @@ use zookeeper_blocking::{
 
 use super::{GRACE, SECOND, SESSION, builder, disconnect, ends_at, ends_by, proxied_server};
 use crate::in_virtual_time;
-use crate::support::proxy::{Pick, Way};
+use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op as opcode;
 
@@ -104,6 +104,27 @@ fn update_gives_up_at_its_deadline() {
         // The deadline may pass in the last attempt.
         let is_late = matches!(error, Error::Timeout { .. });
         assert!(error.code() == Some(Code::BadVersion) || is_late, "{error}");
+    });
+}
+
+#[test]
+fn a_batch_keeps_its_deadline_and_its_place_among_other_calls() {
+    in_virtual_time(|sim| {
+        let (_, proxy) = proxied_server(sim);
+        let zk = builder(&proxy).connect().expect("serves");
+        // One session is answered in order: the read after the batch sees all of it.
+        let created = zk.submit_all(creates(500)).expect("sound");
+        let children = zk.get_children("/").expect("there");
+        assert_eq!(children.iter().filter(|name| name.starts_with('n')).count(), 500);
+        assert!(created.wait().iter().all(Result::is_ok));
+
+        proxy.once(Way::ToServer, Pick::Op(opcode::SET_DATA), 1, Act::Hold);
+        let sets = (0..10).map(|n| op::SetData::new(format!("/n{n:05}"), "x"));
+        let short = zk.with_timeout(SECOND);
+        let ended = ends_at(SECOND, || short.submit_all(sets).expect("sound").wait());
+        assert!(ended.iter().all(|set| matches!(set, Err(Error::Timeout { .. }))), "{ended:?}");
+        proxy.heal();
+        zk.get_data("/n00000").expect("the answers that came late belong to nobody");
     });
 }
 

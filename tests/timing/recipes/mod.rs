@@ -1,8 +1,10 @@
 //! The time limits of the recipes, on the embedded server.
 
+mod barriers;
 mod deadlines;
 mod defaults;
 mod discovery;
+mod elections;
 mod env;
 mod events;
 mod failed_work;

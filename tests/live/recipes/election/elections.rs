@@ -170,35 +170,6 @@ fn observer_goes_on_in_the_next_session() {
 }
 
 #[test]
-fn lost_leadership_is_reported_before_another_leads_and_publishes_nothing() {
-    let env = TestEnv::new();
-    let proxy = env.proxy();
-    // The session is short, so a stall may end it even before the black hole.
-    let client = env.through(&proxy).session_timeout(ms(1_000)).connect().expect("serves");
-    let first = Arc::new(election(&client).identifier("first").campaign().expect("free"));
-    let (second, former) = (candidate(&env, "second"), Arc::clone(&first));
-    let elected = thread::spawn(move || {
-        let leadership = second.campaign().expect("elected");
-        assert!(!former.is_held(), "two leaders");
-        leadership
-    });
-    eventually("the second waits", patience(), || env.nodes().len() == 2 || !first.is_held());
-    proxy.black_hole();
-    first.wait_lost(patience()).expect("reported");
-    let second = elected.join().expect("no panic");
-    assert!(second.fence() > first.fence() && !first.is_held());
-    proxy.heal();
-    eventually("the next session", patience(), || {
-        client.session().is_ok_and(|next| next.id() != first.session().id())
-    });
-    let refused = first.proclaim("late");
-    assert!(matches!(refused, Err(Error::SessionExpired { .. })), "{refused:?}");
-    let leader = election(&env.client()).leader().expect("answered").expect("one");
-    assert_eq!(leader.identifier_text(), "second");
-    second.resign().expect("held");
-}
-
-#[test]
 fn proclaiming_without_the_node_fails_as_not_held() {
     let env = TestEnv::new();
     let client = env.client();
@@ -313,43 +284,6 @@ fn nodes_have_the_names_of_each_style_and_queue_together_with_locks() {
     first.resign().expect("held");
     second.join().expect("no panic").resign().expect("held");
     drop(lock.join().expect("no panic"));
-}
-
-#[test]
-fn hand_over_wakes_two_of_twenty_candidates() {
-    let env = TestEnv::new();
-    let proxy = env.proxy().near();
-    // They alternate, because threads of one client that follow each other need no watch.
-    let clients = [(); 2].map(|()| env.through(&proxy).connect().expect("serves"));
-    let first = candidate(&env, "first").campaign().expect("free");
-    let waiting: Vec<_> = (0..20)
-        .map(|number| {
-            let waiting = campaign(&election(&clients[number % 2]));
-            // One at a time, because equal listings of two threads may be sent as one. The first
-            // candidate also watches its own node, and lists twice.
-            eventually("it waits", patience(), || {
-                let watches: usize = clients.iter().map(Client::watch_count).sum();
-                let listings = proxy.counts().to_client.ops.get(&op::GET_CHILDREN).copied();
-                (watches, listings) == (number + 2, Some(number + 2))
-            });
-            waiting
-        })
-        .collect();
-    proxy.reset_counts();
-    first.resign().expect("held");
-    let mut waiting = waiting.into_iter();
-    let second = waiting.next().expect("twenty").join().expect("no panic");
-    // Only the candidate behind the new leader sends requests: two watches and a listing.
-    eventually("the next looks ahead", patience(), || proxy.counts().to_server.requests() >= 3);
-    let counts = proxy.counts();
-    assert_eq!(counts.to_client.notifications, 2);
-    assert_eq!(counts.to_server.requests(), 3, "{counts:?}");
-    drop(second);
-    for next in waiting {
-        next.join().expect("no panic").resign().expect("held");
-    }
-    let counts = proxy.counts();
-    assert!(counts.to_client.notifications <= 3 * 20, "{counts:?}");
 }
 
 #[test]
