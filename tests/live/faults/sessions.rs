@@ -14,10 +14,10 @@ use zookeeper_blocking::{
 
 use crate::fixtures::clients::{self, patience};
 use crate::fixtures::faults::{
-    SESSION, await_state, builder, connect, figure, gentle_ensemble, ms, next_state,
+    SESSION, await_state, builder, connect, gentle_ensemble, ms, next_state,
 };
 use crate::support::process::{signal, test_command};
-use crate::support::proxy::{Proxy, Way};
+use crate::support::proxy::Proxy;
 use crate::support::raw::Raw;
 use crate::support::server::{Ensemble, Options, Server, fresh_chroot};
 use crate::support::txnlog;
@@ -180,73 +180,6 @@ fn hold_lease(client: &Client) -> (Session, i64) {
         let zxid = session.call(create).ok()?.zxid;
         Some((session, zxid))
     })
-}
-
-/// What the client knew and when, beside what the server did.
-struct Race {
-    /// The last moment at which the session was still said to be alive.
-    held_until: Instant,
-    /// When the witness saw that the ephemeral node was gone.
-    gone_at: Instant,
-}
-
-/// Cuts a client off that polls its session's deadline, while a witness polls its node.
-fn race(round: u64) -> Race {
-    let chroot = fresh_chroot();
-    let proxy = Proxy::start(chroot.server().address());
-    let at = format!("{}{}", proxy.connect_string(), chroot.path());
-    let start = Instant::now();
-    let client = connect(&at, ms(1_000));
-    let (session, _) = hold_lease(&client);
-    let mut witness = Raw::connect(chroot.server().address());
-    let node = format!("{}/lease", chroot.path());
-    // Anywhere between two pings.
-    thread::sleep(ms(37 * round));
-    if round % 2 == 0 {
-        proxy.black_hole();
-    } else {
-        // What the client says still arrives; the server's clock runs on from that.
-        proxy.lose(Way::ToClient);
-    }
-    let holder = thread::spawn(move || {
-        let mut held_until = start;
-        loop {
-            let now = Instant::now();
-            match session.deadline() {
-                Some(deadline) if now < deadline => held_until = now,
-                _ => return held_until,
-            }
-            thread::sleep(ms(1));
-        }
-    });
-    eventually("the session expires on the server", ms(10_000), || {
-        let gone = witness.exists(&node) == Err(code::NO_NODE);
-        if holder.is_finished() {
-            // One way is enough for a greeting to keep the session alive for ever.
-            proxy.black_hole();
-        }
-        gone
-    });
-    let gone_at = Instant::now();
-    let held_until = holder.join().expect("does not panic");
-    witness.close();
-    Race { held_until, gone_at }
-}
-
-#[test]
-#[ignore = "takes long; use scripts/test"]
-fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
-    let rounds: Vec<_> = (0..12_u64)
-        .map(|round| thread::Builder::new().spawn(move || race(round)).expect("a thread"))
-        .collect();
-    let mut margins = Vec::new();
-    for round in rounds {
-        let race = round.join().expect("a race that ends");
-        let margin = race.gone_at.checked_duration_since(race.held_until);
-        margins.push(margin.expect("held by us and gone on the server"));
-    }
-    figure("server's expiry after our deadline, least", margins.iter().min());
-    figure("server's expiry after our deadline, most", margins.iter().max());
 }
 
 #[test]

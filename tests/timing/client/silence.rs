@@ -13,6 +13,7 @@ use super::{
 };
 use crate::in_virtual_time;
 use crate::support::proxy::{Proxy, Way};
+use crate::support::wait::eventually;
 
 /// How long a connection may be silent: two thirds of the session timeout.
 const SILENCE: Duration = Duration::from_secs(20);
@@ -90,6 +91,35 @@ fn half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
             }
         }
         assert!(done > 0 && lost > 0, "{done} done, {lost} lost");
+    });
+}
+
+#[test]
+fn deadline_of_the_session_passes_before_the_server_gives_it_up() {
+    in_virtual_time(|sim| {
+        let (server, proxy) = proxied_server(sim);
+        for round in 0..12 {
+            let client = builder(&proxy).session_timeout(4 * SECOND).connect().expect("serves");
+            let session = client.session().expect("connected");
+            session.create("/lease", "", CreateMode::Ephemeral).expect("the last one is gone");
+            let is_held = || session.deadline().is_some_and(|deadline| Instant::now() < deadline);
+            let has_node = || server.children("/").expect("the root").contains(&"lease".into());
+            // Anywhere between two heartbeats.
+            thread::sleep(round * SECOND / 7);
+            assert!(is_held());
+            if round % 2 == 0 {
+                proxy.black_hole();
+            } else {
+                // What the client sends still arrives, and keeps the session alive for longer.
+                proxy.lose(Way::ToClient);
+            }
+            eventually("the deadline passes", SESSION, || !is_held());
+            assert!(has_node(), "round {round}: the server gave the session up first");
+            // One direction is enough for a handshake to keep the session alive for ever.
+            proxy.black_hole();
+            eventually("the session expires on the server", SESSION, || !has_node());
+            proxy.heal();
+        }
     });
 }
 
