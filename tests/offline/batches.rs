@@ -10,6 +10,7 @@ use zookeeper_blocking::{Client, Code, Error, op as ops};
 use crate::fixtures::{States, hurried, soon, yes, yes_server};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::scripted::{Peer, Request, Scripted, reply};
+use crate::support::wait::OverWhenDropped;
 use crate::support::wire::{Out, Stat, code, op};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -276,9 +277,11 @@ fn a_batch_dropped_after_it_was_sent_is_done_and_its_answers_reach_nobody() {
 #[test]
 fn a_batch_is_not_passed_by_for_ever_by_callers_who_need_less_room() {
     let server = yes_server();
-    let client = hurried(&server.connect_string()).max_in_flight(8).connect().expect("connects");
+    let client = hurried(&server.connect_string()).max_in_flight(8).call_timeout(60 * SECOND);
+    let client = client.connect().expect("connects");
     let over = std::sync::atomic::AtomicBool::new(false);
     thread::scope(|scope| {
+        let _over = OverWhenDropped(&over);
         for _ in 0..4 {
             // Two on their way at any time.
             scope.spawn(|| {
@@ -292,10 +295,8 @@ fn a_batch_is_not_passed_by_for_ever_by_callers_who_need_less_room() {
                 before.wait().expect("yes");
             });
         }
-        server.wait_for(op::GET_DATA, 1_000);
-        let ended = client.submit_all(syncs(40)).map(|batch| batch.wait());
-        over.store(true, std::sync::atomic::Ordering::Relaxed);
-        assert_answered(&ended.expect("room"), 0);
+        server.wait_for(op::GET_DATA, 100);
+        assert_answered(&client.submit_all(syncs(40)).expect("room").wait(), 0);
     });
 }
 

@@ -1,5 +1,6 @@
 //! Waiting until a condition is true, instead of sleeping.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -41,4 +42,15 @@ pub fn scaled(time: Duration) -> Duration {
         factor.filter(|f| *f > 0.0).expect("ZK_TEST_TIMING: a number above 0")
     });
     time.mul_f64(factor)
+}
+
+/// Sets the flag that ends a test's other threads, also if the test panics. Without it,
+/// `thread::scope` would wait for those threads for ever, and never report the panic.
+#[derive(Debug)]
+pub struct OverWhenDropped<'a>(pub &'a AtomicBool);
+
+impl Drop for OverWhenDropped<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
 }

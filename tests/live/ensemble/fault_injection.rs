@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -197,13 +196,4 @@ pub(crate) fn torment(
         });
     });
     tally.counts()
-}
-
-/// Set when dropped, also where a thread of the test panics.
-pub(crate) struct OverWhenDropped<'a>(pub(crate) &'a AtomicBool);
-
-impl Drop for OverWhenDropped<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
 }

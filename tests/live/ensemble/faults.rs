@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::{CreateMode, RetryPolicy};
 
 use crate::ensemble::counters::Counters;
-use crate::ensemble::fault_injection::{Lines, OverWhenDropped, Upsets, rounds, torment};
+use crate::ensemble::fault_injection::{Lines, Upsets, rounds, torment};
 use crate::ensemble::locks_and_barriers::{Readers, Rounds};
 use crate::ensemble::members::Members;
 use crate::ensemble::queues::Queues;
@@ -29,7 +29,7 @@ use crate::fixtures::locks::ms;
 use crate::fixtures::queues::{DELAY, ID, LOCKING, PLAIN, PRIORITY};
 use crate::fixtures::replay::committed;
 use crate::support::server::Ensemble;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{OverWhenDropped, eventually, scaled};
 
 #[test]
 #[ignore = "takes long; use scripts/test"]

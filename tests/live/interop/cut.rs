@@ -15,7 +15,7 @@ use crate::fixtures::locks::{TestEnv, lock, ms};
 use crate::interop::curator::Curator;
 use crate::interop::kazoo::Kazoo;
 use crate::support::proxy::{Act, Pick, Proxy, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{OverWhenDropped, eventually, scaled};
 use crate::support::wire::op;
 
 /// A name and the times from when to when it surely held.
@@ -41,6 +41,7 @@ fn contend(
     let (tenures, stop) = (Mutex::new(Vec::<Tenure>::new()), AtomicBool::new(false));
     let note = |who, from, until| tenures.lock().expect("no panic").push((who, from, until));
     thread::scope(|scope| {
+        let _over = OverWhenDropped(&stop);
         scope.spawn(|| {
             while !stop.load(Ordering::SeqCst) {
                 begin();

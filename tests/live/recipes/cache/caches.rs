@@ -25,7 +25,7 @@ use crate::support::process;
 use crate::support::process::test_name;
 use crate::support::proxy::{Pick, Way};
 use crate::support::server::Place;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{OverWhenDropped, eventually, scaled};
 use crate::support::wire::op;
 
 /// What the server has below a path: data by path.
@@ -238,6 +238,7 @@ fn tree_that_changes_while_it_is_read_is_read_as_it_is() {
     writer.create("/t", "", CreateMode::Persistent).expect("new");
     let over = AtomicBool::new(false);
     thread::scope(|scope| {
+        let _over = OverWhenDropped(&over);
         let busy = scope.spawn(|| {
             for step in 0.. {
                 let path = format!("/t/{}", fastrand::u8(..6));

@@ -12,7 +12,7 @@ use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::locks::{TestEnv, assert_recipe_error, ms};
 use crate::fixtures::nodes::in_callback;
 use crate::support::proxy::{Pick, Way};
-use crate::support::wait::eventually;
+use crate::support::wait::{OverWhenDropped, eventually};
 use crate::support::wire::op as ops;
 
 fn put(client: &Client, path: &str, data: &str) {
@@ -159,6 +159,7 @@ fn node_that_is_set_all_the_time_does_not_keep_its_readers_waiting() {
     proxy.delay(Way::ToServer, ms(20));
     let over = AtomicBool::new(false);
     thread::scope(|scope| {
+        let _over = OverWhenDropped(&over);
         scope.spawn(|| {
             for n in 0.. {
                 if over.load(Ordering::Relaxed) {

@@ -17,12 +17,12 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, Error, RecipeError, Version};
 
-use crate::ensemble::fault_injection::{OverWhenDropped, churn_time};
+use crate::ensemble::fault_injection::churn_time;
 use crate::fixtures::clients::{doomed, expire, is_late, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_recipe_error, cancelled, ms, wait_for};
 use crate::support::proxy::{Proxy, Way};
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{OverWhenDropped, eventually, scaled};
 use crate::support::wire::op;
 
 fn election(client: &Client) -> Election {

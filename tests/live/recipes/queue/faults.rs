@@ -9,12 +9,11 @@ use std::time::Duration;
 use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item, queue::QueueKind};
 use zookeeper_blocking::{Applied, Client, Error};
 
-use crate::ensemble::fault_injection::OverWhenDropped;
 use crate::fixtures::clients::{doomed, expire, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::support::proxy::{Act, Pick, Way};
-use crate::support::wait::eventually;
+use crate::support::wait::{OverWhenDropped, eventually};
 use crate::support::wire::op;
 
 const PATH: &str = "/a/queue";
