@@ -115,19 +115,21 @@ fn wrong_password_and_unknown_session_are_expiries_and_no_server_is_asked_twice(
 #[test]
 fn client_takes_a_session_back_that_another_connection_took() {
     let chroot = fresh_chroot();
-    let (client, own) = with_password(&chroot.connect_string());
+    let proxy = Proxy::start(chroot.server().address());
+    let (client, own) = with_password(&format!("{}{}", proxy.connect_string(), chroot.path()));
     let states = client.subscribe().expect("open");
     let request = ConnectRequest {
         session_id: own.id(),
         password: own.password().to_vec(),
         ..ConnectRequest::new()
     };
-    // On a busy machine, the client may have it back before the thief has read its answer.
-    let mut thief = eventually_some("the session is taken", ms(10_000), || {
-        Raw::handshake(chroot.server().address(), &request).ok()
-    });
+    // Apache's server closes the old connection before it registers the new one. If the client
+    // came back between the two steps, both connections would stay open.
+    proxy.refuse();
+    let mut thief = Raw::handshake(chroot.server().address(), &request).expect("serves");
     assert_eq!(thief.session.session_id, own.id());
     next_state(&states, SessionState::Disconnected);
+    proxy.accept();
     next_state(&states, SessionState::Connected);
     eventually("back", ms(10_000), || client.exists("/").is_ok());
     assert_eq!(client.session_id(), own.id());
