@@ -226,7 +226,8 @@ fn owner_and_servers_are_shown() {
     let ensemble = Ensemble::start(3);
     let terminal = Terminal::on(ensemble.leader().connect_string());
     let screen = Screen::open(&terminal, 24, "zkctl lock /l -- zkctl --timeout 10s ui /l");
-    screen.shows_part("▾ /l");
+    // The root is drawn before its children are read, so wait for the name of the lock's node.
+    screen.shows_part("__");
     screen.press("Down");
     screen.shows_part("││owner    0x");
     screen.shows_part(" at 127.0.0.1:");
