@@ -402,7 +402,8 @@ impl Proxy {
         self.hub.lock().caught.clone()
     }
 
-    /// Waits until `count` frames were caught since the proxy's start.
+    /// Waits until `count` frames were caught since the proxy's start. `once` catches a frame when
+    /// it reads it, so earlier requests may not have reached the server yet.
     #[track_caller]
     pub fn wait_caught(&self, count: usize) {
         eventually(&format!("{count} frames caught"), Duration::from_secs(20), || {

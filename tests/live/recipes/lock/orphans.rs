@@ -162,13 +162,15 @@ fn leaves_no_orphan(away: bool, exit: impl Fn(&Lock, &Proxy) -> Result<(), Error
             );
             assert_eq!(proxy.caught().len(), 1, "{step} {way:?}");
             proxy.accept();
-            // All that was asked behind the user's back is done before this.
+            // The create may still be on its way to the server, and then the holder is only alone
+            // so far. A reply on the next connection shows that the create has had its turn.
+            Lock::contenders(&lock).expect("connected again");
             eventually("only the holder is left", Duration::from_secs(10), || {
                 let nodes = env.nodes();
                 nodes.len() == 1 && holder.path().ends_with(&nodes[0])
             });
             // And none comes later.
-            Lock::contenders(&lock).expect("connected again");
+            Lock::contenders(&lock).expect("served");
             assert_eq!(env.nodes().len(), 1, "{step} {way:?}");
             holder.release().expect("held");
         }
