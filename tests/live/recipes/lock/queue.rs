@@ -21,8 +21,9 @@ use crate::fixtures::locks::{
     Book, TestEnv, assert_code, assert_recipe_error, await_contenders, lock, ms, wait_for,
 };
 use crate::support::forge::{AUTO, Forge};
+use crate::support::proxy::{Pick, Way};
 use crate::support::server::Place;
-use crate::support::wait::{eventually, scaled};
+use crate::support::wait::{eventually, eventually_some, scaled};
 use crate::support::wire::{Out, op};
 
 #[test]
@@ -333,17 +334,13 @@ fn parent_deleted_between_place_and_look_is_made_again() {
     let lock = env.lock_through(&proxy);
     let mut raw = env.raw();
     let path = env.path();
-    let look = crate::support::proxy::Pick::Op(op::GET_CHILDREN);
-    // The first goes with the create that finds no parent.
-    proxy.once(crate::support::proxy::Way::ToServer, look, 2, crate::support::proxy::Act::Hold);
-    let waiting = wait_for(&lock);
-    proxy.wait_caught(1);
-    for node in raw.children(&path).expect("there") {
+    // The first listing goes with the create that finds no parent.
+    proxy.before(Way::ToServer, Pick::Op(op::GET_CHILDREN), 2, move || {
+        let node = eventually_some("its node", patience(), || raw.children(&path).ok()?.pop());
         raw.delete(&format!("{path}/{node}"), -1).expect("there");
-    }
-    raw.delete(&path, -1).expect("empty");
-    proxy.heal();
-    let guard = waiting.join().expect("no panic").expect("not cancelled");
+        raw.delete(&path, -1).expect("empty");
+    });
+    let guard = lock.acquire().expect("free");
     assert_eq!(env.nodes().len(), 1);
     guard.release().expect("held");
 }
