@@ -103,9 +103,19 @@ fn node_whose_reply_was_lost_is_found_by_a_session_that_began_without_a_quorum()
         peer.grant(&ConnectResponse::new(0x100, request.timeout_ms));
         let mut made: MutexGuard<'_, Vec<String>> = made.lock().expect("no panic");
         let stat = Stat { czxid: 5, ephemeral_owner: 0x100, ..Stat::default() };
-        if stage == 1 {
-            made.push(format!("{}0000000000", peer.expect(op::CREATE2).path()));
-            return peer.close();
+        // The client may have repeated the create before it saw the end of the first connection.
+        // Then it searches for that node before it sends the next create.
+        while made.is_empty() {
+            let request = peer.next().expect("a create");
+            match request.op {
+                op::SYNC => peer.reply(&request, 5, &Out::new().string("/").0),
+                op::GET_CHILDREN => peer.reply(&request, 5, &Out::new().strings(&[]).0),
+                other => {
+                    assert_eq!(other, op::CREATE2);
+                    made.push(format!("{}0000000000", request.path()));
+                    return peer.close();
+                }
+            }
         }
         peer.serve(|request| match request.op {
             op::CREATE2 => {
