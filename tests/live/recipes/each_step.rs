@@ -299,7 +299,12 @@ fn shared_count() {
 fn configuration() {
     at_every_step_after(
         |zk| stored(zk, "7"),
-        |zk| Ok(*Configuration::<i32>::open(zk, "/r", from_text)?.get()),
+        |zk| {
+            let configuration = Configuration::<i32>::open(zk, "/r", from_text)?;
+            // Its second read is queued, and the drop would withdraw it unless it has been sent.
+            AtomicValue::new(zk, "/r")?.get()?;
+            Ok(*configuration.get())
+        },
         GOES_ON,
     );
 }
