@@ -268,9 +268,13 @@ fn lost_answers_do_not_have_an_item_worked_on_twice() {
     queue.get().expect("there").consume().expect("held");
     for lost in [op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, op::MULTI] {
         locking(&env.client()).put_many(["1", "2"]).expect("put");
+        let caught = proxy.caught().len();
         proxy.drop_reply_to(lost);
-        let (consumer, heard, complaints) = start(&queue, ErrorMode::Requeue);
+        // A new handle has no cached names, so it lists the items.
+        let (consumer, heard, complaints) = start(&locking(&client), ErrorMode::Requeue);
         assert_eq!([next(&heard), next(&heard)], ["1", "2"]);
+        // It may send `getChildren` only when it begins to wait for more items.
+        proxy.wait_caught(caught + 1);
         await_children(&env, "/a/queue/entries", 0);
         consumer.close().expect("done");
         assert!(heard.try_recv().is_err() && complaints.try_recv().is_err());
