@@ -7,7 +7,7 @@ use zookeeper_blocking::{Acl, Client, ClientBuilder, CreateMode, Error, Transact
 
 use crate::fixtures::clients::patience;
 use crate::support::ports;
-use crate::support::server::Server;
+use crate::support::server::{Options, Server};
 
 /// The longest record that a server with the default settings reads.
 const MAX_RECORD_LEN: u32 = 2 * 0xf_ffff;
@@ -51,8 +51,10 @@ fn largest_batch_survives_a_restart(logins: &[String]) {
     let count = largest(2_000, |count| is_accepted(count, 0));
     let padding = largest(3_000, |padding| is_accepted(count, padding));
 
-    let server = Server::start();
-    let zk = with_logins(&server.connect_string(), logins).connect().expect("serves");
+    // The server answers no ping while it works on the batch, which takes seconds on a busy machine.
+    let server = Server::with(&Options::new().config("maxSessionTimeout=600000"));
+    let builder = with_logins(&server.connect_string(), logins).call_timeout(6 * patience());
+    let zk = builder.session_timeout(30 * patience()).connect().expect("serves");
     zk.call(batch(count, padding)).expect("applied");
     zk.close().expect("closes");
     server.restart();
