@@ -413,8 +413,7 @@ impl Proxy {
 
     // ---- what passed ----
 
-    /// Waits until `count` more replies have passed, or `is_over` is set. On a busy machine, a
-    /// client that is always cut before its first reply would make no progress.
+    /// Waits until `count` more replies have passed, or `is_over` is set.
     pub fn wait_replies(&self, count: usize, is_over: &AtomicBool) {
         let passed = || self.hub.lock().counts.to_client.requests();
         let goal = passed() + count;

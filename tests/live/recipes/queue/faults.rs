@@ -51,7 +51,13 @@ fn each_item_of_a_shared_node_is_had_once_under_cuts() {
         let _ended = OverWhenDropped(over);
         scope.spawn(move || {
             while !over.load(Ordering::SeqCst) {
-                thread::sleep(ms(40));
+                // A take needs several replies on one connection. So one must succeed between two
+                // cuts, or the consumers on a busy machine would never get an item.
+                let count = || had.lock().expect("no panic").len();
+                let before = count();
+                while count() == before && !over.load(Ordering::SeqCst) {
+                    thread::sleep(ms(1));
+                }
                 proxy.wait_replies(4, over);
                 proxy.cut();
             }
