@@ -9,7 +9,7 @@ use zookeeper_blocking::{
 
 use crate::fixtures::{hurried, serve_yes, yes};
 use crate::support::ports;
-use crate::support::scripted::Scripted;
+use crate::support::scripted::{HANDSHAKE, Scripted};
 use crate::support::wait::scaled;
 use crate::support::wire::{In, Out, code, op};
 
@@ -257,5 +257,16 @@ fn empty_transaction_at_the_start_of_a_pipeline_needs_no_server() {
     let silent = ports::listen();
     let address = silent.local_addr().expect("it listens").to_string();
     let client = hurried(&address).start().expect("starts");
+    assert!(client.pipeline().transaction().commit().expect("answered").is_empty());
+}
+
+#[test]
+fn empty_transaction_at_the_start_of_a_pipeline_does_not_wait_for_a_handshake() {
+    let server = Scripted::start(|_, peer| {
+        peer.read_connect();
+        peer.hang();
+    });
+    let client = hurried(&server.connect_string()).start().expect("starts");
+    server.wait_for(HANDSHAKE, 1);
     assert!(client.pipeline().transaction().commit().expect("answered").is_empty());
 }

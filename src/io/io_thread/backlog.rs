@@ -125,7 +125,9 @@ impl IoThread {
     #[cold]
     fn answer_in_order(&mut self, submit: Submit, refusal: Option<Failure>) -> Option<Submit> {
         let keeps_order = submit.pipeline.is_some() || self.strict_order.is_some();
-        if keeps_order && self.machine.has_in_flight() && !submit.request.token.is_abandoned() {
+        // Until the connection serves, only the handshake's own requests are in flight.
+        let awaits_replies = self.machine.is_serving() && self.machine.has_in_flight();
+        if keeps_order && awaits_replies && !submit.request.token.is_abandoned() {
             return Some(submit);
         }
         if let Some(failure) = refusal {
