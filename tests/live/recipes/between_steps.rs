@@ -193,7 +193,7 @@ fn what_is_tried_goes_on_in_the_next_session() {
         });
         let got = try_it(&client);
         assert!(matches!(got, Ok(true)), "{name}: {got:?}");
-        assert_eq!(proxy.caught().len(), 1, "{name}: its session did not end");
+        proxy.wait_caught(1);
     }
 }
 

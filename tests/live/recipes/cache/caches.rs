@@ -448,6 +448,7 @@ fn dropped_cache_ends_though_its_tree_changes_during_every_round_trip() {
         });
     }
     writer.set_data("/busy", "", Version::Any).expect("set");
+    proxy.wait_caught(1);
     eventually("it has ended", patience(), || client.watch_count() == 0);
     proxy.disarm();
     assert_eq!(proxy.caught().len(), 1, "it went on reading");
