@@ -25,6 +25,7 @@ mod moves;
 mod no_writes;
 mod nodes;
 mod operations;
+mod outages;
 mod private_nodes;
 mod queues;
 mod refusals;

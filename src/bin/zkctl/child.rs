@@ -30,6 +30,7 @@ pub(crate) use programs::run_helper;
 use crate::context::Context;
 use crate::existence::exists;
 use crate::failure::Failure;
+use crate::outage::OutageArgs;
 use crate::units::duration;
 
 /// The command to run.
@@ -111,8 +112,15 @@ pub(crate) fn run_while_held(
     mut held: HeldNode<'_>,
     command: &CommandArgs,
     loss: &LossArgs,
+    outage: &OutageArgs,
     input: Option<Vec<u8>>,
 ) -> Result<(), Failure> {
+    // A pause has no deadline. The reporter outlives the command, because its end may block on
+    // stderr, and must not delay a signal to the command.
+    let _reporter = match loss.on_suspend {
+        OnSuspend::Pause => outage.report(context.client()?)?,
+        OnSuspend::Stop | OnSuspend::Ignore => None,
+    };
     let signals = context.signals.take();
     let lost = held.watch_loss()?;
     let command = command.words().unwrap_or_default();

@@ -11,6 +11,7 @@ use zookeeper_blocking::{Error, RecipeError};
 use crate::child::{self, CommandArgs, HeldNode, LossArgs};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::outage::OutageArgs;
 use crate::output::Hex;
 use crate::units::duration;
 
@@ -28,18 +29,26 @@ pub(crate) struct WaitArgs {
     /// Exit with this instead of 1
     #[arg(short = 'E', long, value_name = "CODE", default_value_t = 1, hide_default_value = true)]
     conflict_exit_code: u8,
+
+    #[command(flatten)]
+    pub(crate) outage: OutageArgs,
 }
 
 impl WaitArgs {
     /// Waits as the options say.
     pub(crate) fn wait<T>(
         &self,
+        context: &Context,
         try_once: impl FnOnce() -> Result<Option<T>, Error>,
         wait: impl FnOnce(Duration) -> Result<T, Error>,
     ) -> Result<T, Failure> {
         let waited = if self.nonblock || self.within == Some(Duration::ZERO) {
             try_once()
         } else {
+            let _reporter = match self.within {
+                Some(_) => None,
+                None => self.outage.report(context.client()?)?,
+            };
             match wait(self.within.unwrap_or(Duration::MAX)) {
                 Err(Error::Recipe { why: RecipeError::TimedOut { .. }, .. }) => Ok(None),
                 waited => waited.map(Some),
@@ -96,7 +105,8 @@ impl ContenderArgs {
         let guard = self.acquire(context, recipe)?;
         // Dropping the guard releases the lock. The release does not wait for a reply, but is sent
         // before all later requests.
-        child::run_while_held(context, HeldNode::from(&*guard), &self.command, &self.loss, None)
+        let held = HeldNode::from(&*guard);
+        child::run_while_held(context, held, &self.command, &self.loss, self.outage(), None)
     }
 
     fn acquire<T: LockRecipe>(&self, context: &Context, recipe: &T) -> Result<T::Guard, Failure> {
@@ -109,11 +119,16 @@ impl ContenderArgs {
                 context.note(format_args!("waiting for {}", first.identifier_text()))?;
             }
         }
-        let guard = self.wait.wait(|| recipe.try_acquire(), |time| recipe.acquire(time))?;
+        let guard =
+            self.wait.wait(context, || recipe.try_acquire(), |time| recipe.acquire(time))?;
         if self.verbose {
             context.note(format_args!("waited {:.1} s", start.elapsed().as_secs_f64()))?;
         }
         Ok(guard)
+    }
+
+    pub(crate) fn outage(&self) -> &OutageArgs {
+        &self.wait.outage
     }
 
     /// The identifier that other clients see.

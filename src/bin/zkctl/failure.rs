@@ -260,7 +260,7 @@ fn size_limit_message(error: &Error) -> Option<String> {
 }
 
 /// Replaces the library's advice about TLS with the options that have the same effect.
-fn with_option_names(message: String) -> String {
+pub(crate) fn with_option_names(message: String) -> String {
     const ADVICE: [(&str, &str); 4] = [
         ("`Tls::ca_file`", "--ca"),
         ("`Tls::identity_files`", "--cert"),

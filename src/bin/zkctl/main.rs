@@ -20,6 +20,7 @@
 //! | [`failure`], [`login_hints`] | exit codes, error messages and what to do next |
 //! | [`acl`], [`units`], [`script`] | arguments with a syntax of their own, and lines with commands |
 //! | [`mistakes`] | refuses empty and ambiguous paths, and misspelt options in the place of data |
+//! | [`outage`] | reports a lost connection while a command waits without a deadline |
 //! | [`progress`], [`samples`] | progress bars, and measured durations |
 //! | [`request`] | commands that send one request, which a script can pipeline |
 //! | [`servers`] | queries each server of the ensemble separately |
@@ -59,6 +60,7 @@ mod input;
 mod keep_alive;
 mod login_hints;
 mod mistakes;
+mod outage;
 mod output;
 mod pattern;
 mod profile;

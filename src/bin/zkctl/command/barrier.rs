@@ -64,7 +64,7 @@ impl Barrier {
             Action::Wait { path, wait } => {
                 let barrier = open_barrier(context, &path)?;
                 let try_once = || if barrier.try_wait()? { Ok(Some(())) } else { Ok(None) };
-                wait.wait(try_once, |time| barrier.wait_timeout(time))
+                wait.wait(context, try_once, |time| barrier.wait_timeout(time))
             }
             Action::Enter { path, count, wait, command } => {
                 enter(context, &path, count, &wait, &command).map_err(Failure::not_child)
@@ -86,20 +86,22 @@ fn enter(
 ) -> Result<(), Failure> {
     let barrier = DoubleBarrier::new(context.long_lived_client()?, &context.path(path), count)?;
     let barrier = barrier.identifier(identifier());
-    let inside = wait.wait(|| barrier.try_enter(), |time| barrier.enter_timeout(time))?;
+    let inside = wait.wait(context, || barrier.try_enter(), |time| barrier.enter_timeout(time))?;
     let ended = match command.words() {
         // A lost connection does not let another client pass the barrier, so the command keeps
         // running.
         Some(_) => {
             let loss =
                 LossArgs { on_suspend: OnSuspend::Ignore, kill_after: Duration::from_secs(5) };
-            child::run_while_held(context, HeldNode::from(&*inside), command, &loss, None)
+            let held = HeldNode::from(&*inside);
+            child::run_while_held(context, held, command, &loss, &wait.outage, None)
         }
         None => Ok(()),
     };
     if context.signals.is_end_requested() {
         return ended;
     }
+    let _reporter = wait.outage.report(context.client()?)?;
     let left = inside.leave_timeout(Duration::MAX);
     ended?;
     Ok(left?)

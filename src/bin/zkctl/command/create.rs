@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::input::DataArgs;
 use crate::keep_alive;
 use crate::mistakes::note_prefix;
+use crate::outage::OutageReporter;
 use crate::output::Node;
 use crate::request::{Request, Submit};
 use crate::units::ttl;
@@ -70,6 +71,8 @@ impl Create {
         print(context, &created.path)?;
         if self.ephemeral && !context.is_line {
             context.output.flush()?;
+            // This command cannot have the option -q, because `create /a -q` stores that text.
+            let _reporter = OutageReporter::start(context.client()?)?;
             self.hold(&session, &created.path)?;
         }
         Ok(())

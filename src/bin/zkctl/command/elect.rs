@@ -54,6 +54,7 @@ impl Elect {
             .identifier(self.contender.identifier())
             .name_style(self.style.into());
         if self.observe {
+            let _reporter = self.contender.outage().report(context.client()?)?;
             return observe(context, &election);
         }
         loop {

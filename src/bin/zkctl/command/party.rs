@@ -9,6 +9,7 @@ use crate::contender::identifier;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::keep_alive;
+use crate::outage::OutageArgs;
 use crate::output::Hex;
 
 /// List the live processes of a group, or join the group
@@ -30,6 +31,9 @@ enum Action {
 
         /// What others see of this member [default: host:pid:user, with the user's name or id]
         name: Option<String>,
+
+        #[command(flatten)]
+        outage: OutageArgs,
 
         #[command(flatten)]
         command: CommandArgs,
@@ -72,9 +76,9 @@ struct MemberRecord {
 impl Party {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         match self.action {
-            Action::Join { party, name, command } => {
+            Action::Join { party, name, outage, command } => {
                 let name = name.unwrap_or_else(identifier);
-                party.join(context, &name, &command).map_err(Failure::not_child)
+                party.join(context, &name, &outage, &command).map_err(Failure::not_child)
             }
             Action::List { party } => party.list(context),
         }
@@ -82,8 +86,15 @@ impl Party {
 }
 
 impl PartyArgs {
-    fn join(&self, context: &Context, name: &str, command: &CommandArgs) -> Result<(), Failure> {
+    fn join(
+        &self,
+        context: &Context,
+        name: &str,
+        outage: &OutageArgs,
+        command: &CommandArgs,
+    ) -> Result<(), Failure> {
         let client = context.long_lived_client()?;
+        let _reporter = outage.report(client)?;
         let path = context.path(&self.path);
         let member = match self.style {
             Style::Kazoo => PartyRecipe::new(client, &path)?.identifier(name).join(),

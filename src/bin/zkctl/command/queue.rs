@@ -158,12 +158,17 @@ impl Take {
     fn run(&self, context: &Context) -> Result<(), Failure> {
         match self.queue.open(context, context.long_lived_client()?)? {
             AnyQueue::Locking(queue) => {
-                let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
+                let item =
+                    self.wait.wait(context, || queue.try_get(), |time| queue.get_timeout(time))?;
                 self.print(context, item.path(), item.data())?;
                 Ok(item.consume()?)
             }
             AnyQueue::Plain(queue) => {
-                let item = self.wait.wait(|| queue.try_take(), |time| queue.take_timeout(time))?;
+                let item = self.wait.wait(
+                    context,
+                    || queue.try_take(),
+                    |time| queue.take_timeout(time),
+                )?;
                 self.print(context, &path::join(queue.path(), &item.name), &item.data)
             }
         }
@@ -187,10 +192,12 @@ impl Take {
                 "this queue would lose an item whose command fails; see --lock-path",
             ));
         };
-        let item = self.wait.wait(|| queue.try_get(), |time| queue.get_timeout(time))?;
+        let item = self.wait.wait(context, || queue.try_get(), |time| queue.get_timeout(time))?;
         let held = HeldNode::item(queue.path(), &item);
         let data = item.data().to_vec();
-        let ended = child::run_while_held(context, held, &self.command, &self.loss, Some(data));
+        let outage = &self.wait.outage;
+        let ended =
+            child::run_while_held(context, held, &self.command, &self.loss, outage, Some(data));
         let has_item_failed = match &ended {
             Ok(()) => return consume(item),
             Err(Failure::Child(code)) => !matches!(code, 126 | 127),

@@ -11,6 +11,7 @@ use crate::contender::host_name;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::keep_alive;
+use crate::outage::OutageArgs;
 
 /// Register a service, or find those that are registered
 ///
@@ -62,6 +63,9 @@ struct Register {
     payload: Option<String>,
 
     #[command(flatten)]
+    outage: OutageArgs,
+
+    #[command(flatten)]
     command: CommandArgs,
 }
 
@@ -109,8 +113,10 @@ impl Register {
         if let Some(id) = self.id {
             instance.id = id;
         }
+        let client = context.long_lived_client()?;
+        let _reporter = self.outage.report(client)?;
         // The node of an earlier run may still be there until its session has expired.
-        let discovery = Discovery::new(context.long_lived_client()?, &context.path(&self.path))?;
+        let discovery = Discovery::new(client, &context.path(&self.path))?;
         let registration = discovery.register_timeout(&instance, Duration::MAX)?;
         keep_alive::with_node(context, &registration, &self.command)
     }

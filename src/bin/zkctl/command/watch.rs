@@ -15,6 +15,7 @@ use zookeeper_blocking::{Error, RecipeError, WatchMode};
 use crate::child::{CommandArgs, KILL_TIMEOUT, Processes};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::outage::OutageArgs;
 use crate::output::{AnsiColor, Node, shortened};
 use crate::units::duration;
 
@@ -58,6 +59,9 @@ pub(crate) struct Watch {
     mode: Option<String>,
 
     #[command(flatten)]
+    outage: OutageArgs,
+
+    #[command(flatten)]
     command: CommandArgs,
 }
 
@@ -78,7 +82,9 @@ struct EventRecord<'a> {
 
 impl Watch {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let cache = Cache::open(context.long_lived_client()?, &context.path(&self.path))?;
+        let client = context.long_lived_client()?;
+        let _reporter = self.outage.report(client)?;
+        let cache = Cache::open(client, &context.path(&self.path))?;
         let (nodes, events) = cache.subscribe_with_snapshot();
         let mut existing = Vec::new();
         if self.initial {
