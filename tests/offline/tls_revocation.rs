@@ -22,6 +22,8 @@ const FUNCTIONS: &str = r#"
             certificate=$1.crt private_key=$1.key default_md=sha256 default_crl_days=7 \
             '[keyed]' authorityKeyIdentifier=keyid:always \
             '[part]' issuingDistributionPoint=critical,@point \
+            '[keyed_part]' authorityKeyIdentifier=keyid:always \
+            issuingDistributionPoint=critical,@point \
             '[point]' fullname=URI:http://ca.test/part >$1.config
     }
     root() {
@@ -31,7 +33,7 @@ const FUNCTIONS: &str = r#"
     issue() {
         openssl req -newkey $p256 -nodes -subj /CN=$1 -keyout $1.key |
             openssl x509 -req -CA $2.crt -CAkey $2.key -out $1.crt \
-                -extfile <(echo ${3:-subjectAltName=IP:127.0.0.1})
+                -extfile <(echo -e ${3:-subjectAltName=IP:127.0.0.1})
         database $1
     }
     revoke() { openssl ca -config $2.config -revoke $1.crt; }
@@ -115,6 +117,27 @@ fn each_key_of_a_ca_has_its_own_newest_list() {
         }
         files.check("good_first", "second_old second_new", Some("does not cover"));
         files.check("forged", all, Some("signature"));
+    }
+}
+
+#[test]
+#[ignore = "needs openssl; use scripts/test"]
+fn each_key_of_a_ca_may_divide_its_lists() {
+    let files = Files::create(
+        "root first; root second; cat first.crt second.crt >trusted
+        points='subjectAltName=IP:127.0.0.1\\ncrlDistributionPoints=URI:http://ca.test'
+        year=2020
+        for ca in first second; do
+            sed -i s,ca.test/part,ca.test/$ca, $ca.config
+            issue good_$ca $ca $points/$ca; issue bad_$ca $ca $points/$ca; revoke bad_$ca $ca
+            year=$((year + 1))
+            list $ca $year -crlexts keyed >whole_$ca; list $ca $year -crlexts keyed_part >part_$ca
+        done",
+    );
+    let all = "whole_first part_first whole_second part_second";
+    for ca in ["first", "second"] {
+        files.check(&format!("good_{ca}"), all, None);
+        files.check(&format!("bad_{ca}"), all, REVOKED);
     }
 }
 
