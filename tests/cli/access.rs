@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use zookeeper_blocking::{Client, Version};
+use zookeeper_blocking::{Acl, Client, Version};
 
 use crate::support::certificates::certificates;
 use crate::support::proxy::{Pick, Proxy, Way};
@@ -187,6 +187,47 @@ fn recursive_change_names_a_parent_whose_new_children_it_may_not_list() {
         world:anyone:a
         ",
     );
+}
+
+/// A server may admit a create by the old ACL, and commit it after the change. Here the new ACL
+/// admits the create instead, and the node appears at the last moment that a server allows: just
+/// before a `sync` returns.
+#[test]
+fn node_that_is_committed_just_after_its_parents_change_gets_the_new_acl() {
+    for change in ["set -R /a ip:127.0.0.1:cdrwa", "rm -R /a world:anyone:r"] {
+        let chroot = fresh_chroot();
+        let acl = [Acl::open(), "ip:127.0.0.1:cdrwa".parse().expect("an entry")];
+        let other = Client::connect(&chroot.connect_string()).expect("serves");
+        let other = other.with_default_acl(acl);
+        other.ensure_path("/a/first").expect("created");
+        let proxy = Proxy::start(chroot.server().address());
+        proxy.before(Way::ToServer, Pick::Op(op::SYNC), 1, move || {
+            other.ensure_path("/a/late").expect("created");
+        });
+        Terminal::on(format!("{}{}", proxy.connect_string(), chroot.path())).shows(&format!(
+            "
+            $ zkctl acl {change}
+            $ zkctl acl get /a/late
+            ip:127.0.0.1:cdrwa
+            "
+        ));
+    }
+}
+
+#[test]
+fn only_a_node_that_has_had_a_child_is_listed_after_its_change() {
+    let chroot = fresh_chroot();
+    let other = Client::connect(&chroot.connect_string()).expect("serves");
+    for path in ["/a/1", "/a/2", "/a/3", "/a/emptied/gone"] {
+        other.ensure_path(path).expect("created");
+    }
+    other.delete("/a/emptied/gone", Version::Any).expect("deleted");
+    let proxy = Proxy::start(chroot.server().address());
+    Terminal::on(format!("{}{}", proxy.connect_string(), chroot.path()))
+        .shows("$ zkctl acl set -R /a world:anyone:ra");
+    let sent = proxy.counts().to_server.ops;
+    let counts = [op::SET_ACL, op::SYNC, op::GET_CHILDREN2].map(|op| sent.get(&op).copied());
+    assert_eq!(counts, [5, 2, 5 + 2].map(Some));
 }
 
 #[test]
