@@ -231,6 +231,23 @@ fn only_a_node_that_has_had_a_child_is_listed_after_its_change() {
 }
 
 #[test]
+fn hand_over_succeeds_if_a_node_is_created_again_before_its_change() {
+    // While another node is changed, and between the node's own list and its change.
+    for nth in [1, 3] {
+        shows_with_late_nodes(
+            nth,
+            &["/a/waiting"],
+            "
+            $ zkctl acl set -R /a world:anyone:r,ip:10.0.0.1:a
+            $ for node in $(zkctl find /a); do zkctl acl get $node; done | grep -c ip:
+            4
+            ",
+        );
+    }
+    shows_with_late_nodes(3, &["/a/waiting"], "$ zkctl acl set -R /a ip:10.0.0.1:cdrwa");
+}
+
+#[test]
 fn second_run_finishes_a_recursive_change_that_has_stopped() {
     Terminal::new().shows(
         "
