@@ -247,6 +247,32 @@ fn hand_over_succeeds_if_a_node_is_created_again_before_its_change() {
     shows_with_late_nodes(3, &["/a/waiting"], "$ zkctl acl set -R /a ip:10.0.0.1:cdrwa");
 }
 
+/// Only the super user may change `/zookeeper/config`, whose ACL has the version -1.
+#[test]
+fn recursive_change_of_the_root_goes_on_after_the_servers_configuration() {
+    let server = Server::start();
+    Terminal::on(server.connect_string()).shows(
+        "
+        $ zkctl create /zuul; zkctl acl add -R / ip:127.0.0.1:cdrwa
+        /zuul
+        zkctl: set_acl /zookeeper/config: [..]
+        [7]
+        $ zkctl acl rm -R / world:anyone:r
+        zkctl: /zookeeper/config: this system node keeps its ACL, because no entry would remain
+        [7]
+        $ zkctl acl get /; zkctl acl get /zuul; zkctl acl get /zookeeper/config
+        ip:127.0.0.1:cdrwa
+        ip:127.0.0.1:cdrwa
+        world:anyone:r
+        $ zkctl acl add -R / ip:10.0.0.1:r 2>/dev/null; zkctl acl rm -R / ip:10.0.0.1:r
+        zkctl: set_acl /zookeeper/config: [..]
+        [7]
+        $ zkctl acl get /zuul
+        ip:127.0.0.1:cdrwa
+        ",
+    );
+}
+
 #[test]
 fn second_run_finishes_a_recursive_change_that_has_stopped() {
     Terminal::new().shows(
