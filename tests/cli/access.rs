@@ -303,6 +303,22 @@ fn entry_with_an_empty_name_is_refused_except_in_files() {
 }
 
 #[test]
+fn digest_entry_with_an_empty_user_is_refused_except_in_files() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl acl set -R / digest::Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:cdrwa
+        zkctl: the digest entry has an empty name; write digest:NAME:HASH:PERMISSIONS
+        [2]
+        $ echo '{"path":"/","acl":"world:anyone:cdrwa,digest::Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r"}' | zkctl import - /b 2>/dev/null; zkctl acl get /b
+        world:anyone:cdrwa
+        digest::Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r
+        $ zkctl acl rm /b digest::Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r; zkctl acl get /b
+        world:anyone:cdrwa
+        "#,
+    );
+}
+
+#[test]
 fn space_may_follow_the_comma_of_an_acl() {
     Terminal::new().shows(
         r#"
