@@ -1,5 +1,9 @@
 //! Commands that read or delete a whole subtree.
 
+use zookeeper_blocking::{Client, CreateMode};
+
+use crate::support::proxy::{Pick, Proxy, Way};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 fn terminal_with_nodes() -> Terminal {
@@ -207,4 +211,29 @@ fn either_letter_means_recursive() {
         world:anyone:r
         "#,
     );
+}
+
+#[test]
+fn recursive_delete_says_that_other_clients_keep_creating_nodes() {
+    let direct = Terminal::new();
+    let writer = Client::connect(&direct.chroot.connect_string()).expect("serves");
+    writer.ensure_path("/a/first").expect("created");
+    let proxy = Proxy::start(direct.chroot.server().address());
+    // Each pass of a delete begins with a transaction.
+    for nth in 1..=200 {
+        let writer = writer.clone();
+        proxy.before(Way::ToServer, Pick::Op(op::MULTI), nth, move || {
+            writer.create("/a/item-", "", CreateMode::PersistentSequential).expect("created");
+        });
+    }
+    Terminal::on(format!("{}{}", proxy.connect_string(), direct.chroot.path())).shows(
+        r"
+        $ zkctl rm -ry /a
+        zkctl: /a: other clients keep creating nodes below it; stop them, and run the command again
+        [5]
+        $ printf 'deleteall /a\nsync /\n' | zkctl zkcli
+        zkctl: line 1: /a: other clients keep creating nodes below it[..]
+        ",
+    );
+    proxy.disarm();
 }

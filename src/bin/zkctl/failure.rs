@@ -19,6 +19,8 @@ pub(crate) enum Failure {
     Usage(String),
     /// The server or the client refused an operation.
     Client(Error),
+    /// A recursive delete has given up with this refusal, because it kept finding new nodes.
+    Refilled(Error),
     /// The command itself refuses to continue, with one of the codes for the server's refusals.
     Refused { code: u8, why: String },
     /// A file, a terminal or a process failed.
@@ -61,6 +63,11 @@ impl Failure {
         Err(Self::Child(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(125)))
     }
 
+    /// Converts an error of `delete_recursive`.
+    pub(crate) fn of_recursive_delete(error: Error) -> Self {
+        if error.code() == Some(Code::NotEmpty) { Self::Refilled(error) } else { error.into() }
+    }
+
     /// Adds the number of the line in a script that has failed.
     pub(crate) fn at_line(self, number: usize) -> Self {
         Self::Line { number, why: Box::new(self) }
@@ -93,7 +100,7 @@ impl Failure {
             Self::BrokenPipe => 0,
             Self::No => NO,
             Self::Usage(_) => 2,
-            Self::Client(error) => exit_code_of(error),
+            Self::Client(error) | Self::Refilled(error) => exit_code_of(error),
             Self::Refused { code, .. } => *code,
             Self::Io { .. } => 125,
             Self::Line { why, .. } => why.exit_code(),
@@ -111,6 +118,10 @@ impl Failure {
             Self::No | Self::BrokenPipe | Self::Child(_) | Self::Reported(_) => None,
             Self::Usage(why) | Self::Refused { why, .. } => Some(why.clone()),
             Self::Client(error) => Some(client_message(error)),
+            Self::Refilled(error) => Some(format!(
+                "{}: other clients keep creating nodes below it; stop them, and run the command again",
+                error.at().map_or("", |at| &at.path)
+            )),
             Self::Io { what, error } => Some(format!("{what}: {error}")),
             Self::Line { number, why } => Some(format!("line {number}: {}", why.message()?)),
             Self::NotStarted { command, error } => Some(format!("{command}: {error}")),

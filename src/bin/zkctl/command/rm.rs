@@ -113,7 +113,7 @@ impl Rm {
             context.confirm(path, &format!("delete {path} and {below} below it"))?;
         }
         let progress = Progress::new(context, format!("deleting {path}"));
-        client.delete_recursive(path)?;
+        client.delete_recursive(path).map_err(Failure::of_recursive_delete)?;
         progress.end();
         Ok(())
     }

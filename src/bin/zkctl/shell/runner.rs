@@ -211,7 +211,7 @@ impl Runner {
 
 /// Whether the server has answered, but refused the request.
 fn is_refusal(failure: &Failure) -> bool {
-    matches!(failure, Failure::No | Failure::Client(Error::Refused { .. }))
+    matches!(failure, Failure::No | Failure::Refilled(_) | Failure::Client(Error::Refused { .. }))
 }
 
 /// A server checks a hard quota against the writes that it has completed, so pipelined writes would

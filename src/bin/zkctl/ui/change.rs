@@ -45,7 +45,7 @@ impl PendingWrite {
                 Ok(format!("created {path}"))
             }
             Self::Delete { path, stat } if stat.num_children > 0 => {
-                let count = client.delete_recursive(&path)?;
+                let count = client.delete_recursive(&path).map_err(Failure::of_recursive_delete)?;
                 Ok(format!("deleted {}", counted(count, "node")))
             }
             Self::Delete { path, stat } => {
