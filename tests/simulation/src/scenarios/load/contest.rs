@@ -199,10 +199,15 @@ impl Contest {
     fn is_promised_turn(self, rival: Rival, all: &[Caller], all_round_trips: Duration) -> bool {
         // A call pauses for at most half its timeout, which can be too short for a far call.
         let has_short_pauses = all.iter().any(|it| it.rival.call_timeout < DEFAULT_TIMEOUT);
-        if matches!(self.work, Work::Take | Work::Put(_))
-            && rival.delay >= millis(60)
-            && has_short_pauses
-        {
+        let is_far = |rival: Rival| rival.delay >= millis(60);
+        let needs_whole_pause = match self.work {
+            Work::Take | Work::Put(_) => true,
+            Work::Update | Work::ModeledUpdate => {
+                all.iter().filter(|it| is_far(it.rival)).count() > 2
+            }
+            _ => false,
+        };
+        if is_far(rival) && has_short_pauses && needs_whole_pause {
             return false;
         }
         // The pauses within the default timeout serve this many calls that are 150 ms away.
