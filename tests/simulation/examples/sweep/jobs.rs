@@ -55,16 +55,25 @@ pub fn cells() -> Vec<Cell> {
                 "full producers={producers} places={places} job={job} work={work} admin={is_admin}"
             );
             let case = FullQueue { producers, places, job: ms(job), work: ms(work), is_admin };
-            cells.push(Cell::new(name, move |sim| case.measure(sim, vary)));
+            cells.push(Cell::new(name, move |sim| case.measure(sim, vary, |_| ms(2))));
         }
     }
     for is_admin in [true, false] {
         // A longer job would outlast the put's timeout, so these jobs do not vary.
         let name = format!("full just within the timeout admin={is_admin}");
         let case = FullQueue { producers: 1, places: 10, job: ms(29_900), work: ms(0), is_admin };
-        cells.push(Cell::new(name, move |sim| case.measure(sim, |_, job| job)));
+        cells.push(Cell::new(name, move |sim| case.measure(sim, |_, job| job, |_| ms(2))));
     }
+    cells.push(two_zones(30, 500));
     cells
+}
+
+/// A full queue, in which a third of the producers are 0.3 ms away, and the others 2 ms.
+pub fn two_zones(producers: usize, job: u64) -> Cell {
+    let case = FullQueue { producers, places: 10, job: ms(job), work: ms(0), is_admin: true };
+    let round_trip = |number| Duration::from_micros(if number % 3 == 0 { 300 } else { 2_000 });
+    let name = format!("full in two zones producers={producers} job={job}");
+    Cell::new(name, move |sim| case.measure(sim, vary, round_trip))
 }
 
 /// Starts a server, and returns a function that connects a client with a given round trip.
@@ -193,7 +202,7 @@ fn put_beside_tries(sim: Sim, job: Duration, timeout: Duration, is_admin: bool) 
     figures().done = 0;
 }
 
-/// Equal producers wait for the room that one worker makes, for the time of 120 jobs.
+/// Producers wait for the room that one worker makes, for the time of 120 jobs.
 #[derive(Clone, Copy)]
 struct FullQueue {
     producers: usize,
@@ -205,19 +214,25 @@ struct FullQueue {
 }
 
 impl FullQueue {
-    fn measure(self, sim: Sim, job_time: fn(Sim, Duration) -> Duration) {
+    fn measure(
+        self,
+        sim: Sim,
+        job_time: fn(Sim, Duration) -> Duration,
+        round_trip: fn(usize) -> Duration,
+    ) {
         let Self { producers, places, job, work, is_admin } = self;
         let connect = start(sim);
-        let open = || {
-            LockingQueue::new(&connect(ms(2)), QUEUE).unwrap().acl(acl(is_admin)).max_items(places)
+        let open = |round_trip| {
+            let queue = LockingQueue::new(&connect(round_trip), QUEUE).unwrap();
+            queue.acl(acl(is_admin)).max_items(places)
         };
-        open().put_many(vec!["job"; places]).unwrap();
-        let _worker = open().consumer(move |_| do_job(job_time(sim, job))).start().unwrap();
+        open(ms(2)).put_many(vec!["job"; places]).unwrap();
+        let _worker = open(ms(2)).consumer(move |_| do_job(job_time(sim, job))).start().unwrap();
         let end = Instant::now() + 120 * job;
         // The last puts count too, because they may be the starving ones.
         let done_in_time = thread::scope(|scope| {
-            for _ in 0..producers {
-                let queue = open();
+            for number in 0..producers {
+                let queue = open(round_trip(number));
                 scope.spawn(move || {
                     while Instant::now() < end {
                         sleep(ms(sim.random(0..=2 * work.as_millis() as u64)));

@@ -1,6 +1,6 @@
 //! The cells of the sweep in which a release was worse than the release before it.
 
-use crate::sweep::figures::Figures;
+use crate::sweep::figures::{Figures, ms};
 use crate::sweep::{jobs, layouts, reads, stalls};
 
 /// Checks that no call fails, no guard is lost, and the other figures are good.
@@ -101,5 +101,24 @@ fn producers_that_work_between_their_puts_take_turns() {
         ["producers=4 places=10 job=5000 work=2000", "producers=8 places=10 job=2000 work=4000"]
     {
         check_figures(&format!("full {case} admin=true"), |it| it.failed_calls <= 8);
+    }
+}
+
+#[test]
+fn producers_in_another_zone_get_their_turns_among_many() {
+    check("full in two zones producers=30 job=500", |_| true);
+}
+
+/// The page allows 3 in 100, because the average wait is 20 s. Each start time leads to other
+/// random choices.
+#[test]
+fn producers_in_another_zone_get_their_turns_if_places_are_rare() {
+    let cell = jobs::two_zones(4, 5_000);
+    for start in 0..8 {
+        zookeeper_sim::check(1, |sim| {
+            std::thread::sleep(ms(start));
+            let figures = (cell.measure)(sim);
+            assert!(figures.failed_calls <= 3, "{figures}");
+        });
     }
 }
