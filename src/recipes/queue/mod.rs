@@ -72,10 +72,11 @@
 //! again, the names of the items repeat, and a consumer could remove a new item in place of an old
 //! item that it has read.
 //!
-//! So the node must not be a container. A queue never creates it as one, even [with container
-//! parents](crate::Client::with_container_parents). But `ensure_path` on such a handle does, so do
-//! not call it for a queue's path. If the node already is a container, stop the consumers, let the
-//! server remove the node, and create it as a persistent node.
+//! So the node must not be a container. A queue creates its own node as a persistent node, even
+//! [with container parents](crate::Client::with_container_parents). But on such a handle,
+//! `ensure_path` creates a container, and so does any recipe below the queue's path, including
+//! another queue. If the node already is a container, stop the consumers, let the server remove the
+//! node, and create it as a persistent node.
 //!
 //! Consumers usually detect a new node: the first consumer writes the node once, with the same
 //! data, and all consumers check its version. In the following cases the check fails. Then the new

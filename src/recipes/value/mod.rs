@@ -30,9 +30,13 @@
 //! That all processes see the same value at the same moment: a server may lag a little behind the
 //! others.
 //!
+//! That a value stays if a recipe below its path has created its node as a
+//! [container](crate::Client::with_container_parents). The server deletes such a node with its last
+//! child.
+//!
 //! # Layout
 //!
-//! A value is one persistent node, which the first write creates.
+//! A value is one node. The first write creates it as a persistent node, unless it exists.
 //!
 //! | type | the node holds | who else reads it |
 //! |---|---|---|

@@ -105,9 +105,10 @@ impl Semaphore {
     /// node does not exist, the handle's own maximum is stored. Kazoo's clients do not follow
     /// changes: they fail if the stored maximum differs from their own.
     ///
-    /// The semaphore's node is then persistent even where the client [creates parents as
-    /// containers](Client::with_container_parents), so that the maximum is not lost with the last
-    /// lease. In Curator's layout, acquiring costs one more round trip.
+    /// This handle creates the semaphore's node as a persistent node, even where the client [creates
+    /// parents as containers](Client::with_container_parents). If another handle has already created
+    /// the node as a container, the maximum is lost with the last lease. In Curator's layout,
+    /// acquiring costs one more round trip.
     pub fn follow_max(mut self) -> Self {
         self.target.client = self.target.client.with_persistent_parents();
         self.limit.storage = LimitStorage::OnNodeFollowed;
