@@ -22,9 +22,12 @@ use crate::proto::code::Code;
 /// request that the server refused for another reason (no node, bad version, no permission) is
 /// never repeated.
 ///
-/// Reads are always repeated after such a failure. Writes are repeated only if they were *not
-/// applied* (see [`Error::applied`]), because applying a write twice can do more harm than a failed
-/// call. If applying a write twice does no harm, declare that with [`RetryPolicy::idempotent`].
+/// Reads are repeated after such a failure. Writes are repeated only if they were *not applied* (see
+/// [`Error::applied`]), because applying a write twice can do more harm than a failed call. If
+/// applying a write twice does no harm, declare that with [`RetryPolicy::idempotent`].
+///
+/// A call is not repeated if it sets a watch, or if its operations are submitted, as in `get_many`
+/// and `subtree`. Nor is it repeated after [`Error::SessionExpired`].
 ///
 /// All attempts together must finish within the [call timeout](crate::ClientBuilder::call_timeout).
 ///

@@ -18,7 +18,8 @@ use crate::recipes::membership::persistent_node::PersistentNode;
 /// A member of a group, with a unique name and data that others can read. This is Curator's
 /// `GroupMember`.
 ///
-/// For what it promises, see the [module's page](crate::recipes::membership).
+/// For what it promises, see the [module's page](crate::recipes::membership). A name is unique only
+/// among sessions: handles of one client that join with the same name share one node.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -70,6 +71,9 @@ impl GroupMember {
 
     /// Like [`join`](Self::join), but does not wait: returns `None` if another session has the
     /// name.
+    ///
+    /// Two calls of one client with the same name both succeed. To claim a name exclusively, use
+    /// [`Lock::try_acquire`](crate::recipes::Lock::try_acquire).
     ///
     /// # Errors
     /// See [`join`](Self::join).

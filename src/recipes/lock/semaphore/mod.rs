@@ -249,8 +249,11 @@ impl Semaphore {
         self.target.cancel();
     }
 
-    /// Returns the holders of leases, the oldest lease first. Clients that wait are not included.
-    /// The list is empty if the semaphore was never used.
+    /// Returns the holders of leases, the oldest lease first. The list is empty if the semaphore
+    /// was never used.
+    ///
+    /// Clients that wait are not included, except the first waiting Curator client, because Curator
+    /// creates its lease before it waits. So the list can have one more entry than the maximum.
     ///
     /// # Errors
     /// Only the errors that every call can return; see [`Error`].
