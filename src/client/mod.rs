@@ -103,7 +103,7 @@ pub(crate) use scope::Scope;
 /// Cloning creates another handle to the same client, with the same session and the same threads.
 /// Dropping the last handle closes the session, and waits up to 1 s for the server to confirm it
 /// (on the event thread, it does not wait). To find out whether the server confirmed it, call
-/// [`close`](Self::close) instead.
+/// [`close`](Self::close) instead. Most recipes hold a handle too, even while they are idle.
 ///
 /// The client outlives its sessions. When a session expires, every call that is in flight or
 /// waiting fails with [`Error::SessionExpired`], every watch gets its last event, and listeners get

@@ -249,7 +249,9 @@ impl Client {
         Ok((data, stat, watch))
     }
 
-    /// Sets a persistent watch, which remains until its handle is dropped. Requires ZooKeeper 3.6.
+    /// Sets a persistent watch, which remains until its handle is dropped,
+    /// [`remove_watches`](Self::remove_watches) removes it, or the session ends. Requires ZooKeeper
+    /// 3.6.
     ///
     /// # Errors
     /// [`Code::Unimplemented`](crate::Code::Unimplemented) on servers before 3.6.

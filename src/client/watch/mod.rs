@@ -85,9 +85,9 @@ impl fmt::Debug for Watcher {
 ///
 /// In a forked child process, the watch has ended.
 ///
-/// Dropping the handle removes the watch from the client, and also from the server if it was the
-/// last one of its kind on the path. The drop does not wait for the server. The handle does not
-/// keep the client alive.
+/// Dropping the handle removes the watch from the client. The server may keep it until the path's
+/// other watches have ended too. The drop does not wait for the server. The handle does not keep the
+/// client alive.
 #[must_use = "dropping the handle removes the watch"]
 pub struct Watch {
     events: WatchEvents,
