@@ -44,6 +44,9 @@ use crate::recipes::common::target::Target;
 /// That the barrier is still open when the wait returns. And if somebody closes it again at once,
 /// some processes may continue to wait.
 ///
+/// That it works with another recipe below its path. That recipe creates the barrier's node as a
+/// parent, which closes the barrier, and `remove` fails while the node has children.
+///
 /// # Cost
 /// A wait costs one round trip, one more every 20 s, and one when the barrier is removed.
 #[derive(Clone, Debug)]

@@ -139,6 +139,10 @@ impl Discovery {
     /// Registers an instance, which stays until the returned handle is dropped. If another session
     /// has registered the same id, waits up to the client's call timeout, 30 s by default.
     ///
+    /// Only the record of a [`Dynamic`](ServiceKind::Dynamic) instance belongs to a session. An
+    /// instance of another kind overwrites an existing persistent record at once. Two registrations
+    /// of one client with the same id share one record.
+    ///
     /// # Errors
     /// * [`Error::Invalid`] if the name of the service or the id is not a legal name of a node, if
     ///   the payload or the `uri_spec` is not JSON, or if the kind is
@@ -161,7 +165,7 @@ impl Discovery {
     }
 
     /// Like [`register`](Self::register), but does not wait: returns `None` if another session has
-    /// the id.
+    /// the id. Where `register` overwrites or shares a record, so does this call.
     ///
     /// # Errors
     /// See [`register`](Self::register).

@@ -54,9 +54,9 @@ use crate::recipes::lock::queue::LockQueue;
 ///   [`should_stop`](Hold::should_stop) turns true, and the `Leadership` reports
 ///   [`Loss::LatchClosed`]. The latch resigns when the listener has returned.
 /// * [`has_leadership`](Self::has_leadership) turns false before another candidate can be elected.
-///   The only exception: if somebody deletes the leader's node by hand, it turns false a moment
-///   later, and so does `is_held` in a running listener. The latch starts over at the end of the
-///   queue.
+///   The [exceptions](crate::recipes#what-no-recipe-can-promise) are the same as for locks. If
+///   somebody deletes the leader's node by hand, it turns false a moment later, and so does
+///   `is_held` in a running listener. The latch starts over at the end of the queue.
 /// * The latch continues after lost connections, expired sessions and refusals, until it or the
 ///   client is closed. If it cannot run, [`failure`](Self::failure) returns the reason.
 /// * Dropping the latch closes it in the background, without calling the listener. So a listener

@@ -19,6 +19,9 @@ use crate::recipes::lock::guard::Hold;
 /// Unlike the guards of other recipes, it does not depend on a session, and dropping it does not
 /// release the lease. The lease lasts until it expires, or until you call
 /// [`release`](Self::release).
+///
+/// Each later acquisition replaces this guard, even one through the same handle. This guard can then
+/// no longer renew or release the lease.
 #[derive(Debug)]
 #[must_use = "a lease is good only until its end"]
 pub struct HeldLease {
@@ -43,7 +46,8 @@ impl HeldLease {
 
     /// Whether the lease is still running. The answer comes from two clocks: the ZooKeeper leader's
     /// clock at the acquisition, and this process's clock since then. It does not ask a server. It
-    /// returns false once a later guard of the same handle has released the lease.
+    /// returns false once a later guard of the same handle has released the lease. It does not
+    /// notice a release through another handle with the same identifier.
     pub fn is_held(&self) -> bool {
         Instant::now() < self.end && self.lease.history().release_count == self.release_count
     }

@@ -85,7 +85,8 @@ impl MultiLock {
     /// After any of these, none of the locks is held.
     /// * The errors of [`Lock::acquire`].
     /// * [`Error::Invalid`] if there are no locks, or if two have the same path, because they would
-    ///   wait for each other.
+    ///   wait for each other. Paths are compared without their chroots, so give all locks the same
+    ///   chroot.
     pub fn acquire(&self) -> Result<MultiLockGuard> {
         let client = self.validated_client()?;
         self.acquire_until(client.call_deadline(), "acquire")

@@ -26,7 +26,8 @@ use crate::recipes::common::target::Target;
 ///
 /// * with [`check`](Self::check), if it has a ZooKeeper client;
 /// * without a client, if it remembers the largest fencing token ([`fence`](Self::fence)) that it
-///   has seen for the [`lock_path`](Self::lock_path), and rejects smaller ones;
+///   has seen for the [`lock_path`](Self::lock_path), and rejects smaller ones. That would also
+///   reject current holders of a semaphore or a read lock, because each has its own token;
 /// * with [`transaction`](Self::transaction), if the work is a write to ZooKeeper. Only a
 ///   transaction leaves no time between the check and the write.
 ///

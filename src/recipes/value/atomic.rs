@@ -233,7 +233,8 @@ impl AtomicValue {
     }
 
     /// Creates the node with this value if it does not exist. Returns whether it did. This is
-    /// Curator's `initialize`, and Kazoo's default value.
+    /// Curator's `initialize`. Unlike Kazoo's default value, it does not apply to an existing empty
+    /// node, such as the parent of another recipe.
     ///
     /// # Errors
     /// See [`update`](Self::update).

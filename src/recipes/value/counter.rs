@@ -327,7 +327,8 @@ fn sum<N: Number>(number: N, summand: N, path: &str) -> Result<N> {
 
 impl<N: BinaryNumber> Counter<N> {
     /// Sets which library's format to use. Defaults to Kazoo's, which is text. Curator's is
-    /// big-endian, with 4 bytes (`i32`) or 8 (`i64`); Kazoo reads it with `support_curator=True`.
+    /// big-endian, with 4 bytes (`i32`) or 8 (`i64`). Kazoo reads the form with 4 bytes if it has
+    /// `support_curator=True`.
     pub fn name_style(mut self, style: NameStyle) -> Self {
         self.format = match style {
             NameStyle::Curator => NumberFormat { encode: N::to_bytes, decode: N::of_bytes },

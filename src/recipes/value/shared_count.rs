@@ -15,8 +15,9 @@ use crate::recipes::watch::try_recv::TryRecv;
 /// A small number shared by all processes, such as a limit or the active shard. This is Curator's
 /// `SharedCount`.
 ///
-/// To count up and down, use a [`Counter`](super::Counter), which reads the same node with
-/// [`NameStyle::Curator`](crate::recipes::NameStyle::Curator).
+/// To count up and down, use a [`Counter<i32>`](super::Counter), which reads the same node with
+/// [`NameStyle::Curator`](crate::recipes::NameStyle::Curator). If the node does not exist, the
+/// counter starts at 0, not at the seed.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -64,7 +65,8 @@ impl VersionedCount {
 
 impl SharedCount {
     /// Creates a handle for the number at `path`, which is `seed` while the node does not exist.
-    /// Sends nothing.
+    /// Sends nothing. The seed does not apply to an existing empty node, such as the parent of
+    /// another recipe: reads of that node fail.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/".

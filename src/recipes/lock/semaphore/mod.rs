@@ -85,8 +85,8 @@ impl Semaphore {
     ///
     /// As in Kazoo, the client that creates the node stores the maximum in it. Handles with another
     /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the node
-    /// yourself, for example to set its ACL, store the maximum in it as decimal text. Otherwise
-    /// each handle uses its own maximum.
+    /// yourself, for example to set its ACL, store the maximum in it as decimal text. If the node is
+    /// empty, as when another recipe has created it as a parent, each handle uses its own maximum.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/", or if `max` is 0 or above
