@@ -22,8 +22,8 @@ use crate::proto::code::Code;
 /// request that the server refused for another reason (no node, bad version, no permission) is
 /// never repeated.
 ///
-/// Reads are repeated after such a failure. Writes are repeated only if they were *not applied* (see
-/// [`Error::applied`]), because applying a write twice can do more harm than a failed call. If
+/// Reads are repeated after such a failure. Writes are repeated only if they were *not applied*
+/// (see [`Error::applied`]), because applying a write twice can do more harm than a failed call. If
 /// applying a write twice does no harm, declare that with [`RetryPolicy::idempotent`].
 ///
 /// A call is not repeated if it sets a watch, or if its operations are submitted, as in `get_many`

@@ -86,8 +86,8 @@ impl fmt::Debug for Watcher {
 /// In a forked child process, the watch has ended.
 ///
 /// Dropping the handle removes the watch from the client. The server may keep it until the path's
-/// other watches have ended too. The drop does not wait for the server. The handle does not keep the
-/// client alive.
+/// other watches have ended too. The drop does not wait for the server. The handle does not keep
+/// the client alive.
 #[must_use = "dropping the handle removes the watch"]
 pub struct Watch {
     events: WatchEvents,

@@ -20,8 +20,8 @@ use crate::recipes::lock::guard::Hold;
 /// release the lease. The lease lasts until it expires, or until you call
 /// [`release`](Self::release).
 ///
-/// Each later acquisition replaces this guard, even one through the same handle. This guard can then
-/// no longer renew or release the lease.
+/// Each later acquisition replaces this guard, even one through the same handle. This guard can
+/// then no longer renew or release the lease.
 #[derive(Debug)]
 #[must_use = "a lease is good only until its end"]
 pub struct HeldLease {

@@ -26,8 +26,8 @@
 //! that the lock protects, and let the resource reject tokens smaller than the largest it has seen.
 //! For writes to ZooKeeper itself, use [`Hold::transaction`].
 //!
-//! That comparison needs a lock with one holder at a time. The holders of a semaphore or a read lock
-//! have different tokens, so use [`Sequencer::check`] for them.
+//! That comparison needs a lock with one holder at a time. The holders of a semaphore or a read
+//! lock have different tokens, so use [`Sequencer::check`] for them.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

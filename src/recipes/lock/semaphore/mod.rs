@@ -85,8 +85,9 @@ impl Semaphore {
     ///
     /// As in Kazoo, the client that creates the node stores the maximum in it. Handles with another
     /// maximum fail, unless they [follow](Self::follow_max) the stored one. If you create the node
-    /// yourself, for example to set its ACL, store the maximum in it as decimal text. If the node is
-    /// empty, as when another recipe has created it as a parent, each handle uses its own maximum.
+    /// yourself, for example to set its ACL, store the maximum in it as decimal text. If the node
+    /// is empty, as when another recipe has created it as a parent, each handle uses its own
+    /// maximum.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `path` is not a legal path, or is "/", or if `max` is 0 or above
@@ -105,10 +106,10 @@ impl Semaphore {
     /// node does not exist, the handle's own maximum is stored. Kazoo's clients do not follow
     /// changes: they fail if the stored maximum differs from their own.
     ///
-    /// This handle creates the semaphore's node as a persistent node, even where the client [creates
-    /// parents as containers](Client::with_container_parents). If another handle has already created
-    /// the node as a container, the maximum is lost with the last lease. In Curator's layout,
-    /// acquiring costs one more round trip.
+    /// This handle creates the semaphore's node as a persistent node, even where the client
+    /// [creates parents as containers](Client::with_container_parents). If another handle has
+    /// already created the node as a container, the maximum is lost with the last lease. In
+    /// Curator's layout, acquiring costs one more round trip.
     pub fn follow_max(mut self) -> Self {
         self.target.client = self.target.client.with_persistent_parents();
         self.limit.storage = LimitStorage::OnNodeFollowed;
