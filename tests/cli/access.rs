@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use zookeeper_blocking::{Acl, Client, Version};
+use zookeeper_blocking::{Acl, Client, CreateMode, Version};
 
 use crate::support::certificates::certificates;
 use crate::support::proxy::{Pick, Proxy, Way};
@@ -211,6 +211,25 @@ fn node_that_is_committed_just_after_its_parents_change_gets_the_new_acl() {
             ip:127.0.0.1:cdrwa
             "
         ));
+    }
+}
+
+#[test]
+fn private_nodes_that_the_new_owner_creates_after_the_change_fail_no_hand_over() {
+    for change in ["set -R /a world:anyone:cdr", "add -R /a ip:10.0.0.1:r"] {
+        let chroot = fresh_chroot();
+        let owner = Client::connect(&chroot.connect_string()).expect("serves");
+        owner.ensure_path("/a/again").expect("created");
+        let owner = owner.with_default_acl(["ip:10.0.0.1:cdrwa".parse().expect("an entry")]);
+        let proxy = Proxy::start(chroot.server().address());
+        proxy.before(Way::ToServer, Pick::Op(op::SYNC), 1, move || {
+            owner.delete("/a/again", Version::Any).expect("deleted");
+            for path in ["/a/again", "/a/new"] {
+                owner.create(path, "", CreateMode::Persistent).expect("created");
+            }
+        });
+        Terminal::on(format!("{}{}", proxy.connect_string(), chroot.path()))
+            .shows(&format!("$ zkctl acl {change}\n$ zkctl ls /a\nagain\nnew"));
     }
 }
 
