@@ -147,7 +147,9 @@ fn wait_reports_both_lines_before_it_ends_and_the_log_repeats_neither() {
     logging.iter().for_each(|command| command.await_text("out", "exists"));
     let mut waits = ["", "-q", "--within 1h"]
         .map(|flag| Waiting::start(&terminal, &format!("zkctl wait /go {flag}")));
-    await_clients(&proxy, logging.len() + waits.len());
+    let mut blocked = terminal.command("timeout 1 cat /dev/zero >&2; exec zkctl wait /go");
+    let mut blocked = Ward::start(blocked.stdin(Stdio::null()).stderr(Stdio::piped()));
+    await_clients(&proxy, logging.len() + waits.len() + 1);
 
     proxy.refuse();
     proxy.cut();
@@ -158,6 +160,10 @@ fn wait_reports_both_lines_before_it_ends_and_the_log_repeats_neither() {
         assert_eq!(wait.exit_code(), Some(0));
         assert_eq!(wait.read("out"), "");
     }
+    let status = eventually_some("a full stderr blocks no command", PATIENCE, || {
+        blocked.try_wait().expect("our own child")
+    });
+    assert!(status.success());
     waits[0].has_reported("refused");
     assert_eq!([waits[1].read("err"), waits[2].read("err")], ["", ""]);
 

@@ -3,7 +3,7 @@
 //! The client keeps trying for ever, also if the servers refuse its Kerberos login or its
 //! certificate. Without these lines, such a command would look like one that has nothing to do.
 
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -32,16 +32,21 @@ impl OutageArgs {
 /// Reports the outages of a client from a thread of its own, until it is dropped.
 pub(crate) struct OutageReporter {
     stop: Sender<()>,
-    thread: Option<JoinHandle<()>>,
+    ended: Receiver<()>,
 }
 
 impl OutageReporter {
     pub(crate) fn start(client: &Client) -> Result<Self, Failure> {
         let (stop, stopped) = bounded(1);
+        let (end, ended) = bounded(1);
         let client = client.clone();
+        let report = move || {
+            report_outages(&client, &stopped);
+            let _ = end.send(());
+        };
         let thread = thread::Builder::new().name("outages".into());
-        let thread = thread.spawn(move || report_outages(&client, &stopped));
-        Ok(Self { stop, thread: Some(thread.map_err(|error| Failure::io("a thread", error))?) })
+        thread.spawn(report).map_err(|error| Failure::io("a thread", error))?;
+        Ok(Self { stop, ended })
     }
 }
 
@@ -49,9 +54,7 @@ impl Drop for OutageReporter {
     /// Waits for the last line, because a wait often ends as soon as the connection is back.
     fn drop(&mut self) {
         let _ = self.stop.try_send(());
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        let _ = self.ended.recv_timeout(LAST_LINE_TIMEOUT);
     }
 }
 
@@ -123,3 +126,6 @@ fn print_unless_logged(level: Level, line: &str) {
 
 /// The library logs an outage after the same time.
 const REPORT_DELAY: Duration = Duration::from_secs(10);
+
+/// If nobody reads stderr, a command that has just got its lock must still go on.
+const LAST_LINE_TIMEOUT: Duration = Duration::from_secs(5);
