@@ -21,7 +21,7 @@ use crate::recipes::lock::guard::Hold;
 /// [`release`](Self::release).
 ///
 /// Each later acquisition replaces this guard, even one through the same handle. This guard can
-/// then no longer renew or release the lease.
+/// then no longer renew or release the lease, although `is_held` still returns true.
 #[derive(Debug)]
 #[must_use = "a lease is good only until its end"]
 pub struct HeldLease {

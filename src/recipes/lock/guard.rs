@@ -30,7 +30,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 /// * That the lock is still held a moment later. The session can expire at any time, and a process
 ///   that was paused does not notice until it runs again. So check [`is_held`](Self::is_held)
 ///   before each step, and let the protected resource reject fences smaller than the largest it has
-///   seen. Write to ZooKeeper itself through [`transaction`](Self::transaction).
+///   seen, [if the lock has one holder at a time](super#fencing). Write to ZooKeeper itself through
+///   [`transaction`](Self::transaction).
 /// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
 ///   once. The fence and the transaction protect you even then. But fences can repeat after a
 ///   [restore](crate::recipes#after-a-restore-of-the-servers-data).

@@ -18,7 +18,8 @@ use crate::failure::Failure;
 ///
 /// The command finds ZKCTL_LOCK_PATH, ZKCTL_LOCK_NODE, ZKCTL_SESSION_ID and ZKCTL_LOCK_TOKEN in its
 /// environment. The token is larger than those of all earlier holders: let what you protect refuse
-/// smaller ones. -z is not passed on to a zkctl in the command; set $ZKCTL_CONNECT for both.
+/// smaller ones, unless you use --shared or --max-leases. -z is not passed on to a zkctl in the
+/// command; set $ZKCTL_CONNECT for both.
 ///
 /// Stopping the command includes the processes that it has started, except daemons, which leave its
 /// process group, and those of other users. On a terminal, zkctl finds them in /proc or, on macOS,
