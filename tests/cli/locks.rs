@@ -190,8 +190,10 @@ fn silence_of_all_servers_ends_the_command_or_is_ignored() {
 fn paused_command_goes_on_if_the_lock_has_survived() {
     let server = Server::start();
     let terminal = Terminal::on(server.connect_string());
+    // dash starts a command in the foreground by vfork. If the child is stopped before its exec,
+    // the shell waits for it in the state D, and never shows the state T.
     let command = "exec zkctl lock --on-suspend pause /l -c \
-                   'echo $$ > $TMP/pid; until [ -e $TMP/end ]; do sleep .1; done; exit 3'";
+                   'echo $$ > $TMP/pid; until [ -e $TMP/end ]; do sleep .1 & wait; done; exit 3'";
     let mut zkctl = Ward::start(terminal.command(command).stdin(Stdio::null()));
     let file = terminal.directory.join("pid");
     let is_paused = || {
