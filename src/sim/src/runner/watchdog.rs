@@ -1,8 +1,9 @@
 //! Ends a seed whose running thread blocks or computes outside the simulation, and reports what the
 //! thread is doing.
 //!
-//! The watchdog checks the thread's state and the CPU time, so that a busy machine does not fail a
-//! seed.
+//! The watchdog checks the thread's state and the CPU time, so that a busy machine rarely fails a
+//! seed. During a switch it still watches the thread that has parked, so it takes a next thread
+//! that waits seconds for the CPU for a blocked one.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
