@@ -2,8 +2,8 @@
 //! thread is doing.
 //!
 //! The watchdog checks the thread's state and the CPU time, so that a busy machine rarely fails a
-//! seed. During a switch it still watches the thread that has parked, so it takes a next thread
-//! that waits seconds for the CPU for a blocked one.
+//! seed. During a switch it still watches the thread that has parked. So if the next thread waits
+//! seconds for the CPU, the watchdog wrongly reports a blocked thread.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
