@@ -4,11 +4,11 @@
 use zookeeper_blocking::recipes::{
     Barrier, Counter, Election, Lock, LockingQueue, Party, Queue, Semaphore,
 };
-use zookeeper_blocking::{Client, Code, CreateMode, Version, op};
+use zookeeper_blocking::{Acl, Client, Code, CreateMode, Result, Version, op};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::{TestEnv, assert_code};
-use crate::fixtures::nodes::children;
+use crate::fixtures::nodes::{assert_ours, children, we};
 use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
 
@@ -101,6 +101,30 @@ fn nodes_that_hold_something_stay_and_other_handles_make_what_they_made() {
     for path in ["/app/barrier", "/made/by/hand", "/plain/path", "/plain/lock"] {
         assert!(plain.exists(path).expect("answered").is_some(), "{path}");
     }
+}
+
+/// The steps are from the example of `with_container_parents`.
+#[test]
+fn chroot_that_the_plain_handle_creates_first_is_private_and_persistent() -> Result<()> {
+    let env = TestEnv::new();
+    let outside = we(&env);
+    let zk = outside.with_chroot("/shop")?.with_default_acl([Acl::creator_all()]);
+    zk.ensure_path("/")?;
+    let for_locks = zk.with_container_parents();
+    Lock::new(&for_locks, "/locks/orders/4711")?.acquire()?.release()?;
+
+    let await_deletion = |path: &str| {
+        eventually(path, patience(), || outside.exists(path).expect("answered").is_none());
+    };
+    await_deletion("/shop/locks");
+    // The server would delete an empty container at /shop before the second of these two levels.
+    Lock::new(&outside.with_container_parents(), "/later/lock")?.acquire()?.release()?;
+    await_deletion("/later");
+
+    assert_ours(&env, &["/shop"]);
+    zk.create("/settings", "", CreateMode::Persistent)?;
+    assert_code(env.client().delete("/shop/settings", Version::Any), Code::NoAuth);
+    Ok(())
 }
 
 #[test]
