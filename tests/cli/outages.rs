@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use crate::screen::Screen;
 use crate::support::kerberos::with_kdc;
 use crate::support::process::test_name;
 use crate::support::proxy::{Kind, Proxy, Seen};
@@ -188,6 +189,29 @@ fn lock_that_has_paused_its_command_reports_the_outage() {
     lock.await_text("err", LOST);
     server.launch();
     lock.has_reported("127.0.0.1");
+}
+
+/// A stopped zkctl would neither reconnect nor pause its command.
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn outage_is_reported_on_a_terminal_unless_that_would_stop_zkctl() {
+    let (direct, proxy, terminal) = terminals();
+    let open = |line: &str| {
+        // The programs in tmux can inherit an ignored SIGTTOU.
+        let shell = format!("env --default-signal=TTOU bash -mc '{line}; echo code $?; sleep 600'");
+        Screen::open(&terminal, 10, &shell)
+    };
+    let silent = open("stty tostop; zkctl wait /go & wait $! 2>/dev/null");
+    let loud = ["stty tostop; zkctl wait /go", "stty -tostop; zkctl wait /go & wait $!"].map(open);
+    await_clients(&proxy, 1 + loud.len());
+
+    proxy.refuse();
+    proxy.cut();
+    loud.iter().for_each(|screen| screen.shows_part(LOST));
+    direct.shows("$ zkctl create /go\n/go");
+    proxy.accept();
+    loud.iter().for_each(|screen| screen.shows_part(BACK));
+    silent.shows("code 0");
 }
 
 #[test]
