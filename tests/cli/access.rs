@@ -50,6 +50,42 @@ fn access_control_lists_are_changed_entry_by_entry() {
 }
 
 #[test]
+fn removal_of_an_entry_that_no_server_stores_gets_one_note() {
+    let note = "zkctl: an entry with `auth`, or with a password in place of its hash, has matched \
+                nothing; `acl get` shows the stored entries";
+    Terminal::new().shows(&format!(
+        "
+        $ zkctl create -p /a/b && ZKCTL_AUTH=digest:bo:secret zkctl acl add -R /a auth::cdrwa
+        /a/b
+        $ ZKCTL_AUTH=digest:bo:secret zkctl acl rm /a auth::cdrwa
+        {note}
+        $ zkctl acl rm /a digest:bo:secret:cdrwa
+        {note}
+        $ zkctl acl rm -R /a auth:bo:secret:cdrwa,digest:bo:secret:cdrwa
+        {note}
+        $ stored=$(zkctl acl get /a | grep ^digest) && zkctl acl rm /a $stored && zkctl acl rm /a $stored
+        $ zkctl acl get /a
+        world:anyone:cdrwa
+        "
+    ));
+}
+
+#[test]
+fn password_that_another_client_has_stored_as_a_hash_is_removed_without_a_note() {
+    let terminal = Terminal::new();
+    let other = Client::connect(&terminal.chroot.connect_string()).expect("serves");
+    let acl = [Acl::open(), "digest:bo:secret:r".parse().expect("an entry")];
+    other.ensure_path("/a/b").expect("created");
+    other.set_acl("/a/b", acl, Version::Any).expect("set");
+    terminal.shows(
+        "
+        $ zkctl acl rm -R /a digest:bo:secret:r && zkctl acl get /a/b
+        world:anyone:cdrwa
+        ",
+    );
+}
+
+#[test]
 #[ignore = "needs Apache's server; use scripts/test"]
 fn quotas_are_set_and_removed() {
     Terminal::new().shows(
