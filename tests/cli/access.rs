@@ -285,6 +285,29 @@ fn only_a_node_that_has_had_a_child_is_listed_after_its_change() {
     assert_eq!(counts, [5, 2, 5 + 2].map(Some));
 }
 
+/// The root starts with the child `/zookeeper` and the `cversion` -1.
+#[test]
+fn root_with_children_at_cversion_0_is_listed_after_its_change() {
+    let server = Server::start();
+    let other = Client::connect(&server.connect_string()).expect("serves");
+    other.ensure_path("/first").expect("created");
+    assert_eq!(other.get_data("/").expect("read").1.cversion, 0);
+    let proxy = Proxy::start(server.address());
+    // Each of the five nodes is listed with its change, and the two parents again afterwards.
+    proxy.before(Way::ToServer, Pick::Op(op::GET_CHILDREN2), 5 + 2, move || {
+        other.ensure_path("/late").expect("created");
+    });
+    Terminal::on(proxy.connect_string()).shows(
+        "
+        $ zkctl acl set -R / ip:127.0.0.1:cdrwa
+        zkctl: set_acl /zookeeper/config: [..]
+        [7]
+        $ zkctl acl get /late
+        ip:127.0.0.1:cdrwa
+        ",
+    );
+}
+
 #[test]
 fn hand_over_succeeds_if_a_node_is_created_again_before_its_change() {
     // While another node is changed, and between the node's own list and its change.
