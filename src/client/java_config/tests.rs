@@ -88,6 +88,17 @@ fn settings_without_a_meaning_here_are_skipped() {
 }
 
 #[test]
+fn error_for_an_empty_section_names_the_setting_that_turns_the_login_off() {
+    let setting = "zookeeper.sasl.client=false";
+    for jaas in ["Client {};", "Client {\r\n  // No login here.\r\n};\r\n"] {
+        let why = read("", jaas).unwrap_err();
+        assert!(why.contains("Client: the section is empty") && why.contains(setting), "{why}");
+        assert!(read(setting, jaas).unwrap().security_settings().1.is_none());
+    }
+    assert!(read("", &format!("Other {{}};{JAAS}")).unwrap().security_settings().1.is_some());
+}
+
+#[test]
 fn login_that_the_files_ask_for_is_never_skipped() {
     let without_file = |properties: &str| ClientBuilder::new("a").with_texts(properties, None);
     for properties in [
