@@ -17,6 +17,7 @@ mod members;
 mod outages;
 mod progress;
 mod queues;
+mod reads_in_flight;
 mod refusals;
 mod restores;
 mod retries;
