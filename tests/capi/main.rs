@@ -10,6 +10,7 @@ mod differential;
 mod examples;
 mod install;
 mod locks;
+mod merging;
 mod programs;
 mod runtime;
 mod sasl;

@@ -202,6 +202,26 @@ static void completions_come_in_the_order_of_their_calls(void) {
     zookeeper_close(zh);
 }
 
+static void on_missing_node(int rc, const char *value, int len, const struct Stat *stat, const void *data) {
+    (void)value, (void)len;
+    check_rc(rc, ZNONODE, "a read");
+    on_stat(rc, stat, data);
+}
+
+/* Creates the file that is its argument once all reads are open. */
+static void many_open_reads_are_completed(void) {
+    zhandle_t *zh = open_handle();
+    char path[32];
+    for (int i = 0; i < 100; i++) {
+        snprintf(path, sizeof path, "/missing-%d", i);
+        check_rc(zoo_aget(zh, path, 0, on_missing_node, NULL), ZOK, path);
+    }
+    FILE *marker = fopen(argument, "w");
+    check(marker && !fclose(marker), "%s: %s", argument, strerror(errno));
+    check(reaches(&completions, 100), "%d completions", completions);
+    zookeeper_close(zh);
+}
+
 static const struct named cases[] = {
     CASE(completion_may_be_missing),
     CASE(credentials_are_completed_outside_every_lock),
@@ -217,6 +237,7 @@ static const struct named cases[] = {
     CASE(lists_are_freed_once_though_freed_twice),
     CASE(constant_acl_survives_being_freed),
     CASE(completions_come_in_the_order_of_their_calls),
+    CASE(many_open_reads_are_completed),
     {0},
 };
 
