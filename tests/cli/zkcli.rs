@@ -39,6 +39,20 @@ fn commands_of_zkcli_work_with_their_options() {
 }
 
 #[test]
+fn options_of_zkcli_may_follow_options_of_zkctl() {
+    Terminal::new().shows(
+        "
+        $ zkctl --timeout 20s -server $ZKCTL_CONNECT create /a && zkctl create /a/b
+        /a
+        /a/b
+        $ zkctl --no-progress -r --timeout=20s -timeout 30000 ls /a
+        b
+        $ zkctl --no-progress -server $ZKCTL_CONNECT rm -r /a && zkctl ls /
+        ",
+    );
+}
+
+#[test]
 fn kafkas_name_for_the_client_configuration_is_not_a_server() {
     Terminal::new().shows(
         "
