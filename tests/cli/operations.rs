@@ -112,6 +112,22 @@ fn servers_of_the_ensemble_are_shown_and_changed() {
 
 #[test]
 #[ignore = "needs Apache's server; use scripts/test"]
+fn list_of_members_may_have_groups_and_weights() {
+    let ensemble = Ensemble::start(1);
+    Terminal::on(ensemble.connect_string()).shows(
+        r#"
+        $ ZKCTL_AUTH=digest:super:test zkctl reconfig -members "$(zkctl config | grep ^server),group.1=1,weight.1=2" >/dev/null
+        $ zkctl config | sort
+        group.1=1
+        server.1=127.0.0.1:[..]
+        version=[..]
+        weight.1=2
+        "#,
+    );
+}
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn owners_of_ephemeral_nodes_are_found() {
     let admin = ports::free(1)[0];
     let server = Server::with(
