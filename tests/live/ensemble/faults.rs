@@ -23,7 +23,7 @@ use crate::ensemble::queues::Queues;
 use crate::ensemble::watches::Watches;
 use crate::ensemble::workload::{CLIENTS, Goal, Workload, unless_interrupted, until_done};
 use crate::fixtures::clients;
-use crate::fixtures::clients::patience;
+use crate::fixtures::clients::{catch_up, patience};
 use crate::fixtures::faults::{await_connected, figure};
 use crate::fixtures::locks::ms;
 use crate::fixtures::queues::{DELAY, ID, LOCKING, PLAIN, PRIORITY};
@@ -96,7 +96,7 @@ fn recipes_keep_their_promises() {
     });
     figure("ensemble: rounds, time, turns", (rounds, started.elapsed(), turns));
     clients.iter().for_each(await_connected);
-    until_done(|| witness.sync("/"));
+    until_done(|| catch_up(&witness));
     for workload in &workloads {
         workload.settle(&witness);
     }

@@ -13,7 +13,7 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::{Client, CreateMode, Result, Version};
 
 use crate::ensemble::workload::{Goal, Workload, until_done};
-use crate::fixtures::clients::patience;
+use crate::fixtures::clients::{catch_up, patience};
 use crate::fixtures::faults::figure;
 use crate::fixtures::locks::ms;
 use crate::recipes::cache::caches::{assert_in_order, await_same};
@@ -111,7 +111,7 @@ impl Watches {
         }
         // Otherwise they may report it as a change.
         for client in clients {
-            until_done(|| client.sync("/"));
+            until_done(|| catch_up(client));
         }
         let eyes = clients.iter().map(Eyes::new).map(Mutex::new).collect();
         Self { eyes, clients: clients.to_vec(), steps: AtomicUsize::new(0) }

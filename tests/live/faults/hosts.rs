@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Applied, Code, CreateMode, Error, SessionState, Version};
 
+use crate::fixtures::clients::patience;
 use crate::fixtures::faults::{
     SESSION, await_connected, await_state, builder, connect, figure, gentle_ensemble, ms,
 };
@@ -69,9 +70,8 @@ fn cut_off_node_serves_reads_to_those_who_allow_it_and_is_left_when_writes_are_b
     let strict = connect(&at, SESSION);
 
     let nodes = ensemble.nodes();
-    // A sync, so that the one that stays has the nodes.
     let mut witness = nodes[2].raw();
-    witness.sync("/a").expect("quorum");
+    eventually("the server that stays has the nodes", patience(), || witness.exists(&own).is_ok());
     nodes[0].kill();
     nodes[1].kill();
     eventually("the third is read-only", Duration::from_secs(30), || {

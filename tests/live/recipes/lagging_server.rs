@@ -11,7 +11,7 @@ use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, Queue};
 use zookeeper_blocking::{Client, CreateMode, Version};
 
-use crate::fixtures::clients::connect;
+use crate::fixtures::clients::{catch_up, connect};
 use crate::fixtures::zones::Zones;
 use crate::support::server::Options;
 
@@ -31,21 +31,24 @@ impl Lagging {
     }
 
     /// Calls `write` with the leader's client, and then `call` with the follower's. The follower
-    /// learns of the writes only after `call` has returned, or has waited for a while.
+    /// learns of the writes only after `call` has returned, or has waited for a while. Afterwards,
+    /// the leader's client sees what `call` has written.
     fn after<T>(&self, write: impl FnOnce(&Client), call: impl FnOnce(&Client) -> T) -> T {
         // An earlier test may have failed while it was cut off.
         self.zones.cut(false);
         self.far.sync("/").expect("serves");
         self.zones.cut(true);
         write(&self.near);
-        thread::scope(|scope| {
+        let result = thread::scope(|scope| {
             let (_calling, has_returned) = channel::<()>();
             scope.spawn(move || {
                 let _ = has_returned.recv_timeout(Duration::from_millis(300));
                 self.zones.cut(false);
             });
             call(&self.far)
-        })
+        });
+        catch_up(&self.near).expect("a quorum");
+        result
     }
 }
 
