@@ -16,6 +16,7 @@ use crate::fixtures::clients::{self, patience};
 use crate::fixtures::faults::{
     SESSION, await_state, builder, connect, gentle_ensemble, ms, next_state,
 };
+use crate::fixtures::replay::committed;
 use crate::support::process::{signal, test_command};
 use crate::support::proxy::Proxy;
 use crate::support::raw::Raw;
@@ -158,16 +159,13 @@ fn write_at_the_server_that_the_session_left_is_not_applied_and_the_client_goes_
     await_state(&states, SessionState::Connected);
     client.set_data("/a8", b"done", Version::Any).expect("moved back");
     assert_eq!(client.session_id(), own.id());
-    let mut witness = Raw::connect(ensemble.leader().address());
-    witness.sync("/").expect("quorum");
-    let log = ensemble.leader().transactions();
+    let log = committed(ensemble.nodes());
     let values: Vec<_> = txnlog::of_path(&log, "/a8")
         .into_iter()
         .filter_map(|txn| txn.changes[0].data.clone())
         .collect();
     // Nor was it applied.
     assert_eq!(values, [b"".to_vec(), b"done".to_vec()]);
-    witness.close();
 }
 
 /// Returns a session that has created the ephemeral `/lease`, and the zxid of that write.
