@@ -244,8 +244,9 @@ fn contenders(tour: &Client) -> Vec<String> {
     lock.unwrap_or_default().iter().map(|contender| contender.identifier_text()).collect()
 }
 
-/// Waits until this client's server has all changes that the workers made through other servers. If
-/// the `sync` fails, so does the read after it.
+/// Waits until this client's server has all changes that the workers made through other servers. It
+/// writes, because a `sync` does not wait for them if that server is the leader. If the write fails,
+/// so does the read after it.
 fn catch_up(tour: &Client) {
-    let _ = tour.sync("/");
+    let _ = tour.with_retry(RetryPolicy::default().idempotent()).set_data("/", "", Version::Any);
 }
