@@ -25,6 +25,9 @@ pub use crate::proto::reply::AuthInfo;
 ///
 /// This is not a quorum operation: a former leader that does not know yet that it has been replaced
 /// can still reply.
+///
+/// If the client's server is the leader itself, it replies without waiting. The next read can then
+/// miss a write that a follower has just confirmed; see [ordering](crate::guide::ordering).
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {
