@@ -2,6 +2,7 @@
 
 mod causes;
 mod hosts;
+mod late_commits;
 mod load;
 mod replacement;
 mod sessions;

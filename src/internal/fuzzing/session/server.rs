@@ -33,7 +33,10 @@ pub(super) struct HostileServer {
     /// Whether it has answered a request that was not sent. The client might send exactly that
     /// request next.
     pub(super) has_forged_reply: bool,
-    next_xid: i32,
+    /// `None` before the first request.
+    next_xid: Option<i32>,
+    /// The xids that the harness has not checked yet.
+    pub(super) received_xids: Vec<i32>,
     unanswered: VecDeque<PendingRequest>,
     /// The replies to batch requests that the model has not recorded yet, and whether each was in
     /// order.
@@ -51,7 +54,7 @@ struct PendingRequest {
 }
 
 impl HostileServer {
-    pub(super) fn new(first_xid: i32) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             partial_frame: Vec::new(),
             has_handshake: false,
@@ -61,7 +64,8 @@ impl HostileServer {
             auth_count: 0,
             is_valid: true,
             has_forged_reply: false,
-            next_xid: first_xid,
+            next_xid: None,
+            received_xids: Vec::new(),
             unanswered: VecDeque::new(),
             responses: Vec::new(),
             zxid: 1,
@@ -125,10 +129,13 @@ impl HostileServer {
             _ => {
                 assert!(op.is_some(), "an operation that no server knows");
                 assert!(!self.is_closing, "{op:?} after the end of the session");
-                assert_eq!(xid, self.next_xid);
+                assert!(xid > 0, "a reserved xid");
+                let expected = self.next_xid.get_or_insert(xid);
+                assert_eq!(xid, *expected);
                 // Merged reads have consecutive xids.
                 for _ in 0..reads.len().max(1) {
-                    self.next_xid = next_xid(self.next_xid);
+                    self.received_xids.push(*expected);
+                    *expected = next_xid(*expected);
                 }
                 self.is_closing = op == Some(OpCode::CloseSession);
                 self.unanswered.push_back(PendingRequest { xid, member, reads });
@@ -159,7 +166,7 @@ impl HostileServer {
         let index = if index < 128 { 0 } else { usize::from(index - 128) % 4 };
         let received = self.unanswered.remove(index);
         self.has_forged_reply |= received.is_none();
-        let xid = received.as_ref().map_or(self.next_xid, |received| received.xid);
+        let xid = received.as_ref().map(|received| received.xid).or(self.next_xid).unwrap_or(1);
         if let Some(PendingRequest { reads, .. }) =
             received.as_ref().filter(|received| !received.reads.is_empty())
         {
