@@ -7,5 +7,6 @@ mod load;
 mod replacement;
 mod sessions;
 mod silence;
+mod stalled_follower;
 mod watches;
 mod zones;

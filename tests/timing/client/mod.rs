@@ -5,6 +5,7 @@ mod failover;
 mod lost_answers;
 mod reconnects;
 mod silence;
+mod unanswered_writes;
 
 use std::time::{Duration, Instant};
 
