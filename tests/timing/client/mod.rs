@@ -2,6 +2,7 @@
 
 mod calls;
 mod failover;
+mod late_creates;
 mod lost_answers;
 mod reconnects;
 mod silence;
