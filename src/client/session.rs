@@ -132,7 +132,8 @@ impl Client {
 /// | the client | a local session |
 /// |---|---|
 /// | loses its connection, and reaches the same server in time | continues |
-/// | loses its connection, and reaches another server | expires at once, and its watches end |
+/// | has its connection closed during a write, and its server still works | continues: the client tries the other servers, and comes back |
+/// | loses its connection otherwise, and reaches another server | expires at once, and its watches end |
 /// | moves by itself, as for [`ClientBuilder::prefer_first_hosts`](crate::ClientBuilder::prefer_first_hosts) | continues: the client comes back to its server, if that is still in its list of hosts |
 #[derive(Clone, Debug)]
 pub struct Session {

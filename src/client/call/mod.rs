@@ -289,7 +289,7 @@ impl<'a> Call<'a> {
         Error::Recipe { why, at: self.at() }
     }
 
-    /// Records that the write whose reply was lost has not been applied, and never will be.
+    /// Records that the write whose reply was lost counts as not applied.
     pub(crate) fn note_not_applied(&self) {
         self.progress.lost_write.take();
     }

@@ -2,7 +2,8 @@
 //!
 //! A server may lag behind the leader, and not have a node that another client has just created. So
 //! a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
-//! Otherwise it sends a `sync` and reads again.
+//! Otherwise it sends a `sync` and reads again. On the leader, a `sync` can still [miss the latest
+//! write](crate::guide::ordering#a-sync-on-the-leading-server).
 //!
 //! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. `NoAuth` implies that the
 //! node exists, so [`Call::exists`] returns [`Existence::Hidden`].
@@ -174,8 +175,8 @@ impl Call<'_> {
         }
     }
 
-    /// Sends a `sync` and then calls `read`, so that `read` sees all earlier transactions. `read`
-    /// must not write. The `sync` costs no extra round trip.
+    /// Sends a `sync` and then calls `read`, so that `read` sees what the leader has applied.
+    /// `read` must not write. The `sync` costs no extra round trip.
     pub(crate) fn read_after_sync<T>(
         &self,
         client: &Client,
@@ -240,7 +241,8 @@ impl Call<'_> {
     }
 
     /// Records that this call is sending a `sync` or a write. Both go through the leader, so later
-    /// reads are up to date. A lost reply or a temporary refusal clears the record.
+    /// reads see what the leader has applied. A lost reply or a temporary refusal clears the
+    /// record.
     pub(super) fn note_synced(&self, client: &Client) {
         self.progress.synced_session.set(Some(session_key(client)));
     }

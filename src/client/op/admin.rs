@@ -27,7 +27,8 @@ pub use crate::proto::reply::AuthInfo;
 /// can still reply.
 ///
 /// If the client's server is the leader itself, it replies without waiting. The next read can then
-/// miss a write that a follower has just confirmed; see [ordering](crate::guide::ordering).
+/// miss a write that a follower has just confirmed; see
+/// [ordering](crate::guide::ordering#a-sync-on-the-leading-server).
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {

@@ -1,13 +1,14 @@
 //! `AtomicValue`: bytes in one node, updated by compare-and-set.
 //!
-//! # A write is never applied twice
+//! # After a lost reply
 //!
 //! The reply to a write can be lost with its connection. A second write could apply the change
 //! twice, but the first write may never have reached the servers. So the client reads the node
 //! again, after a `sync`. By then the session has a new connection or has ended, and the servers
-//! accept nothing from the old connection (`SESSIONMOVED`, `SESSIONEXPIRED`). If the node is
-//! unchanged, the write was not applied and never will be. If the node has changed, the client
-//! cannot tell who changed it, and the error says that the outcome is unknown.
+//! refuse the writes of the old connection (`SESSIONMOVED`, `SESSIONEXPIRED`), except for [late
+//! writes](crate::guide::ordering#late-writes). If the node is unchanged, the write counts as not
+//! applied. If the node has changed, the client cannot tell who changed it, and the error says that
+//! the outcome is unknown.
 
 use std::fmt;
 use std::sync::Arc;
@@ -46,9 +47,10 @@ use crate::recipes::watch::snapshot::is_same_data;
 /// ```
 ///
 /// # What it promises
-/// Each update is computed from the value that it replaces, and is never applied twice. If the
-/// reply is lost, and the client cannot find out whether the update was applied, the error's
-/// [`applied`](crate::Error::applied) returns [`Applied::Unknown`].
+/// Each update is computed from the value that it replaces, and is not applied twice, except after
+/// a [late write](crate::guide::ordering#late-writes). If the reply is lost, and the client cannot
+/// find out whether the update was applied, the error's [`applied`](crate::Error::applied) returns
+/// [`Applied::Unknown`].
 ///
 /// # What it does not promise
 /// * First come, first served: the first to write wins, and the others read again. An update that

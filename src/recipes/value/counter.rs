@@ -37,9 +37,10 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// ```
 ///
 /// # What it promises
-/// No addition overwrites another one, and none is applied twice. If the reply is lost, and the
-/// client cannot find out whether the addition was applied, the error's [`applied`](Error::applied)
-/// returns [`Unknown`](crate::Applied::Unknown).
+/// No addition overwrites another one, and none is applied twice, except after a [late
+/// write](crate::guide::ordering#late-writes). If the reply is lost, and the client cannot find out
+/// whether the addition was applied, the error's [`applied`](Error::applied) returns
+/// [`Unknown`](crate::Applied::Unknown).
 ///
 /// # What it does not promise
 /// * To be fast across processes: processes that add at the same time slow each other down. A
@@ -192,7 +193,7 @@ impl<N: Number> Counter<N> {
     ///
     /// # Errors
     /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
-    ///   [`Unknown`](crate::Applied::Unknown), the addition was made at most once.
+    ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made.
     /// * [`RecipeError::Unreadable`] if the node does not hold such a number; it stays as it is.
     /// * [`RecipeError::Overflow`] if the sum does not fit the type; nothing was written.
     pub fn add(&self, summand: N) -> Result<Change<N>> {

@@ -100,8 +100,8 @@ impl ItemStore {
         transaction
     }
 
-    /// Returns `NotApplied` if a transaction has lost its reply and was certainly not applied.
-    /// Otherwise returns `error`.
+    /// Returns `NotApplied` if a transaction has lost its reply and has not been applied. Otherwise
+    /// returns `error`.
     fn resolve_removal(
         &self,
         error: Error,
@@ -111,8 +111,9 @@ impl ItemStore {
         if error.applied() == Applied::No || error.is_terminal() {
             return Err(error);
         }
-        // After the `sync`, the servers apply nothing from the old connection. A transaction is
-        // atomic, so the first node shows the outcome for all nodes.
+        // After the `sync`, the servers apply nothing from the old connection, except for the late
+        // writes of `guide::ordering`. A transaction is atomic, so the first node shows the outcome
+        // for all nodes.
         let Some(first) = removals.first() else { return Ok(RemovalOutcome::NotApplied) };
         let client = &self.target.client;
         match call.read_after_sync(client, || call.exists(client, &first.path)) {
