@@ -18,11 +18,11 @@ use crate::units::duration;
 /// How long to wait for others.
 #[derive(Args, Debug)]
 pub(crate) struct WaitArgs {
-    /// Do not wait: exit with 1 instead
+    /// Do not wait for others: exit with 1 instead. --timeout limits the wait for a connection
     #[arg(short, long, conflicts_with = "within")]
     nonblock: bool,
 
-    /// Wait no longer than this, and then exit with 1 [default: for ever]
+    /// Once connected, wait no longer than this, and then exit with 1 [default: for ever]
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     within: Option<Duration>,
 

@@ -46,9 +46,14 @@ pub(crate) const EXIT_CODES: &str = "\
 Exit codes: 0 success; 1 the answer is no (exists, diff, lock -n ...); 2 wrong arguments;
 3 no such node; 4 node exists; 5 node has children; 6 version differs; 7 not allowed;
 8 no connection; 9 session expired; 10 the server cannot do this; 11 quota exceeded;
-124 lock lost; 125 zkctl failed.";
+124 lock lost; 125 zkctl failed. Commands that run your command, except env, exit with 125 in place
+of 3 to 11.";
 
 pub(crate) const SETTINGS: &str = "\
+A time is written as 500ms, 10s or 1h30m. A plain number is in seconds, but a whole number for
+--ttl is in milliseconds. A comma is a decimal point, so 60,000ms is 60ms. A size is in bytes, or
+has the unit K, M or G; 1K is 1024 bytes.
+
 Environment:
   ZKCTL_CONNECT   the servers, as for --connect (also ZOOKEEPER_SERVERS, ZK_HOST, ZKHOSTS)
   ZKCTL_AUTH      credentials, as in the file of --auth-file
@@ -57,7 +62,8 @@ Environment:
                   a password file. The first line of such a file is the password
   ZKCTL_NO_WRITES as --no-writes, unless it is empty, 0, false, no or off
   ZKCTL_PROFILE, ZKCTL_TIMEOUT, ZKCTL_MAX_BUFFER, ZKCTL_JAAS, ZKCTL_LOG
-                  as --profile, --timeout, --max-buffer, --jaas and --log
+                  as --profile, --timeout, --max-buffer, --jaas and --log. An empty ZKCTL_PROFILE or
+                  ZKCTL_TIMEOUT is an error
 
 Profiles are defined in zkctl/config.toml in $XDG_CONFIG_HOME or ~/.config. ZKCTL_CONNECT overrides
 the servers of the default profile. The settings of a profile are named like the options:

@@ -10,11 +10,12 @@ use crate::servers::Member;
 /// With --json or --format, there is one record per server.
 #[derive(Args, Debug)]
 pub(crate) struct Config {
-    /// Only print where clients connect, as for --connect
+    /// Only print where clients connect, as one string for --connect
     #[arg(short, long)]
     connect_string: bool,
 
-    /// Also print the metadata of the node that has the configuration
+    /// Also print the metadata of the node that has the configuration; ignored with -c, --json and
+    /// --format
     #[arg(short, long)]
     stat: bool,
 

@@ -8,7 +8,8 @@ use crate::style::Style;
 
 /// Update a shared counter, and print its value
 ///
-/// Each addition is made once. A node that does not exist counts as 0 and is created.
+/// No addition overwrites another one. A node that does not exist counts as 0, and the first write
+/// creates it.
 #[derive(Args, Debug)]
 pub(crate) struct Counter {
     /// The node with the number

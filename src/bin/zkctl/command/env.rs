@@ -27,7 +27,7 @@ pub(crate) struct Env {
     /// The node
     path: String,
 
-    /// Put this before each name
+    /// Put this before each name. It is not converted, so it must suit a variable's name
     #[arg(short, long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
 

@@ -35,7 +35,7 @@ pub(crate) struct Lock {
     #[arg(short, long)]
     shared: bool,
 
-    /// Let up to N hold the lock at the same time; all have to say the same N
+    /// Let up to N hold the lock at the same time; all have to say the same N, also with --list
     #[arg(long, value_name = "N", conflicts_with = "shared")]
     max_leases: Option<u32>,
 

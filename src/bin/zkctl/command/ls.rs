@@ -20,7 +20,7 @@ pub(crate) struct Ls {
     #[arg(short = 'R', short_alias = 'r', long)]
     pub(crate) recursive: bool,
 
-    /// Also print the node's metadata
+    /// Also print the node's metadata; with -R, only for --json and --format
     #[arg(short, long)]
     stat: bool,
 

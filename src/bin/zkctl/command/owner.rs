@@ -14,9 +14,11 @@ use crate::servers::{AdminArgs, Connection, Server, query_each};
 /// and those who wait follow. ADDRESS is `-` if the client has no connection just now. DATA is what
 /// the client says about itself. When a client asked for the lock is the ctime of its node; see
 /// `zkctl stat`. Exits with 1 if there is no ephemeral node.
+///
+/// The holders of a semaphore in Curator's style are below PATH/leases.
 #[derive(Args, Debug)]
 pub(crate) struct Owner {
-    /// The node, or the id of a session
+    /// The node, or the id of a session, which must begin with 0x
     path: String,
 
     #[command(flatten)]

@@ -39,7 +39,8 @@ struct Put {
     #[command(flatten)]
     input: DataArgs,
 
-    /// Smaller numbers are served first [default: 100]
+    /// Smaller numbers are served first. With --style curator there is no default, and items
+    /// without a priority come first [default: 100]
     #[arg(short, long, value_name = "NUMBER", allow_negative_numbers = true)]
     priority: Option<i32>,
 
@@ -89,6 +90,9 @@ struct QueueArgs {
     style: Style,
 
     /// Where the nodes are that say who works on an item: the lockPath of Curator's queues
+    ///
+    /// With the default style, this option also changes where the items are. So all producers and
+    /// consumers must give it, or none of them.
     #[arg(long, value_name = "PATH")]
     lock_path: Option<String>,
 }

@@ -27,7 +27,8 @@ pub(crate) struct Rm {
     #[arg(short, long)]
     force: bool,
 
-    /// Only print what would be deleted
+    /// Only print what would be deleted, without checking the version or whether a node has
+    /// children
     #[arg(short = 'n', long)]
     dry_run: bool,
 

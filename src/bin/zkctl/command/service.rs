@@ -55,7 +55,7 @@ struct Register {
     #[arg(long)]
     id: Option<String>,
 
-    /// Any other data, as JSON with at most 32 levels
+    /// Any other data, as JSON. `service find` shows it as null if it has 128 levels or more
     ///
     /// If Curator's consumers name a payload class, the JSON needs "@class" with that class. One
     /// payload without it fails their queryForInstances for the whole service.

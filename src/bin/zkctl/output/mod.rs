@@ -26,7 +26,7 @@ use crate::help::GLOBAL;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]
 pub(crate) struct OutputArgs {
-    /// Print one JSON object per line
+    /// Print one JSON value per line, usually an object. `version` still prints text
     #[arg(long, global = true)]
     json: bool,
 
