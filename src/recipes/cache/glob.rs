@@ -178,8 +178,9 @@ impl Glob {
         }
     }
 
-    /// Waits for the next changes after the transaction `from`, up to the client's call timeout, 30
-    /// s by default. With 0, returns all matching nodes, the oldest transaction first.
+    /// Waits for the next changes after the transaction `from`, up to the client's call timeout
+    /// (30 s by default). With 0, returns the matching nodes of the oldest transaction. To get the
+    /// next nodes, pass the returned [`zxid`](GlobNews::zxid).
     ///
     /// # Errors
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if nothing changed.

@@ -52,7 +52,8 @@ impl ServiceCache {
         Self { cache, parsed_instances: Arc::default(), last_instances, problem_log }
     }
 
-    /// Returns the instances, in the order of their ids, including those that are not enabled.
+    /// Returns the instances, in the order of their nodes' names, including those that are not
+    /// enabled.
     pub fn instances(&self) -> Vec<Arc<ServiceInstance>> {
         self.shared_instances().to_vec()
     }

@@ -87,8 +87,9 @@ pub use registration::Registration;
 /// For what it promises, see the [module's page](crate::recipes::discovery).
 ///
 /// # Cost
-/// Registering costs two round trips, and so does listing. Registrations and caches use the
-/// [shared thread](crate::recipes#the-shared-thread) of their client.
+/// Registering costs two round trips, or three for a permanent instance. For listing, see
+/// [`instances`](Self::instances). Registrations and caches use the [shared
+/// thread](crate::recipes#the-shared-thread) of their client.
 #[doc(alias("ServiceDiscovery"))]
 #[derive(Clone)]
 pub struct Discovery {
@@ -200,7 +201,8 @@ impl Discovery {
         children::names(&self.target, "services").map(Vec::from)
     }
 
-    /// Returns the instances of a service, in the order of their ids. Two round trips.
+    /// Returns the instances of a service, in the order of their nodes' names. Costs one round trip
+    /// for the names, and then as many as [`get_many`](crate::Client::get_many).
     ///
     /// # Errors
     /// * [`Error::Invalid`] if `service` is not a legal name of a node.

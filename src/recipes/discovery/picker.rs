@@ -56,7 +56,7 @@ impl Picker {
         Self::with_strategy(cache.borrow().clone(), Strategy::Random)
     }
 
-    /// Picks one instance after the other, in the order of their ids.
+    /// Picks one instance after the other.
     pub fn round_robin(cache: impl Borrow<ServiceCache>) -> Self {
         // Processes that start together must not all begin with the same instance.
         let first = AtomicUsize::new(fastrand::usize(..));

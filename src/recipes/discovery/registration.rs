@@ -56,7 +56,7 @@ impl Registration {
     /// Removes the instance and waits for the server to confirm it.
     ///
     /// # Errors
-    /// See [`KeptNode::close`].
+    /// See [`KeptNode::close`]. If the client is already closed, a permanent instance stays.
     pub fn unregister(self) -> Result<()> {
         self.node.close_as("unregister")
     }

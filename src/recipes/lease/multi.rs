@@ -46,7 +46,7 @@ impl MultiLease {
     /// Creates a handle for `count` leases under `path`. For the rest, see [`Lease::new`].
     ///
     /// # Errors
-    /// Those of [`Lease::new`], and [`Error::Invalid`] if `count` is 0.
+    /// Those of [`Lease::new`] for the child `0` of `path`, and [`Error::Invalid`] if `count` is 0.
     pub fn new(client: &Client, path: &str, count: u32, duration: Duration) -> Result<Self> {
         if count == 0 {
             return Err(Error::invalid("lease", path, "the count is 0"));

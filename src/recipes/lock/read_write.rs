@@ -227,6 +227,9 @@ impl WriteLock {
     /// Turns a held write lock into a read lock, without letting another writer in between. The
     /// readers that wait behind it get the lock too. The fencing token stays the same.
     ///
+    /// The returned guard has a new node, so an earlier request to release is forgotten. To receive
+    /// later requests, call [`revocation`](LockGuard::revocation) again.
+    ///
     /// # Errors
     /// * [`Error::Invalid`] if `guard` is not a write lock of this path. The guard is released.
     /// * [`RecipeError::NotHeld`] or [`Error::SessionExpired`]: the lock was lost.

@@ -91,7 +91,7 @@ impl Sequencer {
     }
 
     /// Returns the path of the lock, which is the same for all its holders, with the chroot of the
-    /// holder's client.
+    /// holder's client. For a semaphore in Curator's style, it ends in `/leases`.
     pub fn lock_path(&self) -> &str {
         path::parent(&self.path).unwrap_or("/")
     }

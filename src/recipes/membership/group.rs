@@ -81,7 +81,8 @@ impl GroupMember {
         Ok(self.new_member_node().try_keep_as("try_join")?.map(Membership))
     }
 
-    /// Returns the members, in the order of their names. Two round trips.
+    /// Returns the members, in the order of their names. Costs one round trip for the names, and
+    /// then as many as [`get_many`](crate::Client::get_many).
     ///
     /// # Errors
     /// Only the errors that every call can return; see [`Error`](crate::Error).

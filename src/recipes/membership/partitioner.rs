@@ -102,7 +102,8 @@ use crate::recipes::membership::persistent_node::KeptNode;
 /// | `ACQUIRED`, `RELEASE`, `FAILURE` | [`PartitionState`](crate::recipes::membership::PartitionState) of the [`Partition`] |
 ///
 /// # Cost
-/// Joining costs two round trips. Acquiring a share costs one, and one more for each item.
+/// Joining costs two round trips. Acquiring a share costs one, and one more for each item, or two
+/// more with `try_acquire`.
 #[doc(alias("SetPartitioner"))]
 #[derive(Clone)]
 pub struct Partitioner<T> {

@@ -113,7 +113,8 @@ pub(crate) use party_methods;
 /// ```
 ///
 /// # Cost
-/// Joining costs two round trips, and so does listing the members.
+/// Joining costs two round trips. Listing the members costs one round trip for the names, and then
+/// as many as [`get_many`](crate::Client::get_many).
 #[derive(Clone)]
 pub struct Party {
     target: Target,

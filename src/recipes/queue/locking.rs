@@ -62,8 +62,8 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// # Cost
 /// A put and a `consume` cost one round trip each. A `get` costs three, for up to 100 items at a
 /// time, and always lists the holds. The handle of a [long queue](super#long-queues) caches the
-/// list of items, so its later gets cost two. The first `get` from a new queue costs one more, and
-/// so can a [read of more than 16 items](crate::guide::performance#reads-in-flight).
+/// list of items, so its later gets cost two. The first `get` from a new queue costs five or six. A
+/// [read of more than 16 items](crate::guide::performance#reads-in-flight) can cost one more.
 ///
 /// If a round trip takes 1 ms or more, a `get` that has met rivals tries up to five items in one
 /// round trip, and holds the first free one. That costs the servers a few more refused writes per

@@ -195,7 +195,8 @@ impl<N: Number> Counter<N> {
     /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
     ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made.
     /// * [`RecipeError::Unreadable`] if the node does not hold such a number; it stays as it is.
-    /// * [`RecipeError::Overflow`] if the sum does not fit the type; nothing was written.
+    /// * [`RecipeError::Overflow`] if the sum does not fit an integer type; nothing was written. A
+    ///   float overflows to infinity, without an error.
     pub fn add(&self, summand: N) -> Result<Change<N>> {
         self.add_until(summand, self.value.deadline())
     }

@@ -272,7 +272,9 @@ impl Semaphore {
     /// Returns the stored maximum, or the handle's own if none is stored.
     ///
     /// # Errors
-    /// See [`acquire`](Self::acquire).
+    /// [`RecipeError::LimitMismatch`](crate::RecipeError::LimitMismatch) if the stored maximum
+    /// differs, and the handle does not follow it. For the other errors, see
+    /// [`acquire`](Self::acquire).
     pub fn get_max(&self) -> Result<u32> {
         self.run("get_max", |call| {
             let Some(node) = self.limit.node_path(self.path()) else {
