@@ -26,7 +26,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// The operation that failed, and its path.
 #[derive(Clone, PartialEq, Eq)]
 pub struct At {
-    /// The name of the operation, which is the method's name: `set_data`.
+    /// The name of the method, or of the request that has failed in it: `set_data`.
     pub op: &'static str,
     /// The path as the caller wrote it. Empty if the operation has no path.
     pub path: Box<str>,

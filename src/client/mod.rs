@@ -380,8 +380,9 @@ impl Client {
 
     /// Closes the client: sends the requests that were already submitted, closes the session, and
     /// stops the threads. The server deletes the session's ephemeral nodes. Calls made during or
-    /// after the close fail with [`Error::Closed`]. You can call this from any thread, inside
-    /// callbacks, and more than once.
+    /// after the close fail with [`Error::Closed`]; `server_version` and `four_letter_word` return
+    /// [`Error::ConnectionLoss`]. You can call this from any thread, inside callbacks, and more
+    /// than once.
     ///
     /// # Errors
     /// * [`Error::ConnectionLoss`] if no server confirmed the close. The session remains until it

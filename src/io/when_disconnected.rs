@@ -17,7 +17,8 @@ pub enum WhenDisconnected {
     Fail,
     /// Like [`TryEachServer`](Self::TryEachServer), but the call does not wait for the backoff
     /// between two rounds of attempts: the client tries the servers at once. If they refuse
-    /// connections, the call fails within milliseconds.
+    /// connections, the call fails within milliseconds. The first call after a lost connection can
+    /// take 250 ms.
     ///
     /// To spare the servers, calls start at most 10 such rounds in a row, and after that one per
     /// 100 ms for each server in the list. A call between these rounds fails at once.

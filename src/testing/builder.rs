@@ -179,8 +179,8 @@ impl Builder {
         self
     }
 
-    /// Sets the seed for the order of children, the passwords of sessions, and the offsets at which
-    /// replies are split. Defaults to 0.
+    /// Sets the seed for the order of children, and for the offsets at which replies are split.
+    /// Defaults to 0.
     pub fn seed(mut self, seed: u64) -> Self {
         self.settings.seed = seed;
         self

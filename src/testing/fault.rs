@@ -27,10 +27,12 @@ pub enum Fault {
     /// Lets the server perform the request, and closes the connection in place of the reply.
     LoseReply,
     /// Answers with this error code, and performs nothing. The connection stays open. With
-    /// `Code::Ok`, the client gets a success for a request that was not applied.
+    /// `Code::Ok`, a delete seems to succeed. A call whose reply has a body, such as any other
+    /// write, gets [`Error::Protocol`](crate::Error::Protocol).
     ///
     /// If the trigger names an operation inside a transaction, the transaction fails at that
-    /// operation. If the client has merged several reads, only the selected read fails.
+    /// operation. If the client has merged several reads, only the selected read fails, together
+    /// with the equal reads that were sent as one with it.
     Refuse(Code),
 }
 
@@ -134,7 +136,7 @@ impl Trigger {
     }
 
     /// Lets the given number of matching requests pass first. A transaction counts once, and merged
-    /// reads count one by one.
+    /// reads count one by one. Equal reads in a row count once if the client has sent them once.
     #[must_use]
     pub fn skip(self, requests: usize) -> Self {
         Self { skip: requests, ..self }

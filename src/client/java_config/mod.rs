@@ -66,11 +66,15 @@ impl ClientBuilder {
     /// These things differ from Java:
     ///
     /// * The content of a store decides its format. The types BCFKS and PKCS11 are not supported.
-    /// * Unless the file names versions of TLS, both 1.2 and 1.3 are enabled. Java enables one.
+    /// * Unless the file names versions of TLS, both 1.2 and 1.3 are enabled. Java enables one. An
+    ///   empty `zookeeper.ssl.enabledProtocols` enables both, whatever `zookeeper.ssl.protocol`
+    ///   says.
     /// * `zookeeper.ssl.key.password` is the password of a key, if it differs from its store's
     ///   password.
     /// * With both `useTicketCache` and `useKeyTab`, the client tries the keytab first. The
     ///   principal is the same either way.
+    /// * Without `useKeyTab=true`, a Kerberos module uses the ticket cache, even with
+    ///   `useTicketCache=false` or IBM's `useKeytab`.
     /// * With `hostnameVerification=false`, the certificate must still be signed by a trusted CA.
     /// * If the SASL login fails, Java continues without it. This client does not.
     /// * With Kerberos, all addresses of one host name must have the same principal.

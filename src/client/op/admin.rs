@@ -42,7 +42,8 @@ pub struct GetAllChildrenNumber<'a> {
     path: Cow<'a, str>,
 }
 
-/// Returns the paths of this session's ephemeral nodes below a path. Requires ZooKeeper 3.6.
+/// Returns the paths of this session's ephemeral nodes that start with a text: `/app` also finds
+/// `/application`. Requires ZooKeeper 3.6.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetEphemerals<'a> {

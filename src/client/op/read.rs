@@ -151,8 +151,8 @@ watched_read! {
 
 /// Returns a node's ACL and [`Stat`].
 ///
-/// Servers since 3.7.3 require the READ or ADMIN permission for this, and hide the digests of other
-/// users from clients without ADMIN.
+/// Servers since 3.7.3 require the READ or ADMIN permission for this, and hide all digests from a
+/// client without ADMIN, even its own.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetAcl<'a> {
@@ -204,8 +204,9 @@ impl Operation for GetAcl<'_> {
 /// Reads many nodes in one request. Returns one [`ReadOutcome`] per item, in order. Requires
 /// ZooKeeper 3.6.
 ///
-/// Each item succeeds or fails independently. The request as a whole fails only if the connection
-/// is lost. For the data of many nodes, [`Client::get_many`](crate::Client::get_many) is simpler.
+/// Each item succeeds or fails independently. The request as a whole can fail like any other, for
+/// example if a path is invalid or the reply is too large. For the data of many nodes,
+/// [`Client::get_many`](crate::Client::get_many) is simpler.
 #[derive(Clone, Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct MultiRead {
