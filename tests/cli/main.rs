@@ -8,6 +8,7 @@ mod access;
 mod acl_typos;
 mod ambiguity;
 mod barriers_and_counters;
+mod bench;
 mod copies;
 mod directories;
 mod elections;
