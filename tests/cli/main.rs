@@ -41,6 +41,7 @@ mod text;
 mod transfer;
 mod ui;
 mod unattended;
+mod units;
 mod waiting;
 mod watching;
 mod zkcli;

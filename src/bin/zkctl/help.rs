@@ -50,9 +50,9 @@ Exit codes: 0 success; 1 the answer is no (exists, diff, lock -n ...); 2 wrong a
 of 3 to 11.";
 
 pub(crate) const SETTINGS: &str = "\
-A time is written as 500ms, 10s or 1h30m. A plain number is in seconds, but a whole number for
---ttl is in milliseconds. A comma is a decimal point, so 60,000ms is 60ms. A size is in bytes, or
-has the unit K, M or G; 1K is 1024 bytes.
+A time is written as 500ms, 10s, 1h30m, 7d or 2w. A plain number is in seconds, but a whole number
+for --ttl is in milliseconds. A comma is a decimal point, so 60,000ms is 60ms. A size is in bytes,
+or has the unit K, M or G; 1K is 1024 bytes.
 
 Environment:
   ZKCTL_CONNECT   the servers, as for --connect (also ZOOKEEPER_SERVERS, ZK_HOST, ZKHOSTS)
