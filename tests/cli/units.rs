@@ -12,3 +12,35 @@ fn times_may_have_days_and_weeks() {
         ",
     );
 }
+
+#[test]
+fn sizes_may_have_a_unit() {
+    Terminal::new().shows(
+        "
+        $ zkctl set -c /a $(printf %01024d 0) && zkctl set -c /a/b $(printf %01023d 0)
+        $ zkctl find /a --size 1K
+        /a
+        $ zkctl bench -d 10ms -n 2 -s 10K --json | wc -l
+        4
+        $ zkctl find /a --size 2G
+        error: invalid value '2G' for '--size <BYTES>': expected a size [..]
+        ...
+        [2]
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn sizes_of_quotas_may_have_a_unit() {
+    Terminal::new().shows(
+        "
+        $ zkctl set -c /a x && zkctl quota set /a -b 10K -B 3G
+        $ zkctl quota get /a | tail -1
+        bytes [..] 10240 [..] 3221225472
+        $ zkctl quota set /a -b -1 && zkctl quota get /a | tail -1
+        bytes [..] - [..] 3221225472
+        $ zkctl quota rm /a
+        ",
+    );
+}
