@@ -3,6 +3,8 @@
 use std::io::Write;
 use std::process::Stdio;
 
+use crate::support::proxy::{Act, Pick, Proxy, Way};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 #[test]
@@ -33,6 +35,34 @@ fn wait_ends_when_its_condition_is_true() {
         [3]
         ",
     );
+}
+
+#[test]
+fn wait_within_zero_reads_once() {
+    Terminal::new().shows(
+        "
+        $ zkctl set -c /a x && zkctl wait /a -w 0 && zkctl wait /a --value x -w 0
+        $ zkctl wait /a --gone -w 0
+        [1]
+        $ zkctl wait /b --value x -w 0
+        [1]
+        ",
+    );
+}
+
+#[test]
+fn wait_whose_time_ends_while_it_reads_a_changed_node_exits_with_1() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /a first");
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let mut write = terminal.command("zkctl set /a second");
+    proxy.before(Way::ToClient, Pick::Op(op::GET_DATA), 1, move || {
+        assert!(write.status().expect("a shell").success());
+    });
+    // The server still answers the pings.
+    proxy.once(Way::ToServer, Pick::Op(op::GET_DATA), 2, Act::Lose);
+    let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
+    terminal.shows(&format!("$ zkctl -z {servers} wait /a --value done -w 10s\n[1]"));
 }
 
 #[test]
