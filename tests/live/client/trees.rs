@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::thread;
 
-use zookeeper_blocking::{Acl, Code, CreateMode, Permissions, Version, op, path};
+use zookeeper_blocking::{Acl, Code, CreateMode, Error, Permissions, Version, op, path};
 
 use crate::fixtures::clients::{client, connect, patience, through};
 use crate::support::proxy::Proxy;
@@ -42,6 +42,18 @@ fn ensure_path_sets_mode_and_acl_and_names_what_prevents_it() {
     zk.create("/own", "", CreateMode::Ephemeral).expect("new");
     let error = zk.ensure_path("/own/x/y").expect_err("no children");
     assert_eq!(error.code(), Some(Code::NoChildrenForEphemerals), "{error}");
+}
+
+#[test]
+fn ensure_path_refuses_a_sequential_mode() {
+    let zk = client(&fresh_chroot());
+    for mode in [CreateMode::PersistentSequential, CreateMode::EphemeralSequential] {
+        for path in ["/a", "/a/b"] {
+            let ensured = zk.ensure_path_with(path, mode, &[Acl::open()]);
+            assert!(matches!(ensured, Err(Error::Invalid { .. })), "{path}: {ensured:?}");
+        }
+    }
+    assert_eq!(zk.get_children("/").expect("serves").len(), 0);
 }
 
 #[test]
