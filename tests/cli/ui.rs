@@ -251,3 +251,35 @@ fn search_shows_the_ends_of_results_and_the_selected_node() {
     screen.press("Escape");
     screen.shows_part("top-data");
 }
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn pane_counts_new_children_and_an_edit_still_fails_after_another_write() {
+    let terminal = terminal();
+    let screen = Screen::open(&terminal, 24, "EDITOR='sed -i s/zk/server-/' zkctl ui /app/db");
+    screen.shows_part("    host ");
+    screen.press("Down");
+    screen.shows_part("││children 0,");
+    terminal.shows("$ zkctl set -c /app/db/host/a x");
+    screen.shows_part("││children 1,");
+
+    screen.press("e");
+    screen.shows_part("write 8 bytes to /app/db/host?");
+    terminal.shows("$ zkctl set /app/db/host zk2 && zkctl set -c /app/db/host/b x");
+    screen.shows_part("││children 2,");
+    screen.press("y");
+    screen.shows_part("somebody else has changed the node: its version differs");
+    terminal.shows("$ zkctl get -n /app/db/host\nzk2");
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn pane_counts_new_children_of_a_search_result() {
+    let terminal = terminal();
+    let screen = Screen::open(&terminal, 24, "zkctl ui");
+    screen.shows_part("▸ app 2");
+    screen.press("/ h o s t Enter");
+    screen.shows_part("││children 0,");
+    terminal.shows("$ zkctl set -c /app/db/host/a x");
+    screen.shows_part("││children 1,");
+}
