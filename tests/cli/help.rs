@@ -179,3 +179,20 @@ fn shell_says_that_it_has_no_pipes() {
         "#,
     );
 }
+
+#[test]
+fn advice_names_options_instead_of_rust_types() {
+    Terminal::new().shows(
+        "
+        $ zkctl set --version=-1 / x
+        zkctl: [..]: if you intend that, leave out --version
+        [2]
+        $ zkctl rm --version=-1 /a
+        zkctl: [..]: if you intend that, leave out --version
+        [2]
+        $ zkctl queue put --style curator-simple -p 5 /q x
+        zkctl: --priority needs --style kazoo, kazoo-plain or curator
+        [2]
+        ",
+    );
+}

@@ -270,9 +270,10 @@ fn size_limit_message(error: &Error) -> Option<String> {
     }
 }
 
-/// Replaces the library's advice about TLS with the options that have the same effect.
+/// Replaces the library's advice with the options that have the same effect.
 pub(crate) fn with_option_names(message: String) -> String {
-    const ADVICE: [(&str, &str); 4] = [
+    const ADVICE: [(&str, &str); 5] = [
+        ("use Version::Any", "leave out --version"),
         ("`Tls::ca_file`", "--ca"),
         ("`Tls::identity_files`", "--cert"),
         (

@@ -140,6 +140,11 @@ impl Put {
         if self.id.is_some() && self.queue.style != Style::CuratorId {
             return Err(Failure::usage("--id needs --style curator-id"));
         }
+        let has_priorities =
+            matches!(self.queue.style, Style::Kazoo | Style::KazooPlain | Style::Curator);
+        if self.priority.is_some() && !has_priorities {
+            return Err(Failure::usage("--priority needs --style kazoo, kazoo-plain or curator"));
+        }
         let mut items = Vec::new();
         for item in &self.items {
             let mut item = Item::new(self.input.read(context, item)?);
