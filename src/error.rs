@@ -143,10 +143,10 @@ impl fmt::Debug for At {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Applied {
-    /// The request was not applied and never will be. It is safe to try again.
+    /// The request was not applied. It is safe to try again.
     ///
-    /// If a call has found this out by a read after a lost reply, a [late
-    /// write](crate::guide::ordering#late-writes) is still possible.
+    /// After a lost reply, the recipes and `create_protected` can conclude this from a read. In
+    /// that case, a [late write](crate::guide::ordering#late-writes) is still possible.
     No,
     /// The request was sent, but its outcome is not known, because no reply arrived or the reply
     /// cannot be read. It was applied once or not at all. If the call consists of several requests,

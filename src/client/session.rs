@@ -73,10 +73,11 @@ impl Client {
     /// credentials to [`ClientBuilder::attach`](crate::ClientBuilder::attach), in this process or
     /// another one, to continue the session. Watches are not transferred.
     ///
-    /// First finishes the clean-up of dropped objects, such as lock guards. If no server confirms a
-    /// clean-up within the close timeout, its node remains in the session. The nodes of locks and
-    /// other recipes that are still held or awaited remain too. End such waits first, for example
-    /// with [`Lock::cancel`](crate::recipes::Lock::cancel).
+    /// First finishes the clean-up of dropped objects, such as lock guards, but does not wait for
+    /// [late writes](crate::guide::ordering#late-writes). If no server confirms a clean-up within
+    /// the close timeout, its node remains in the session. The nodes of locks and other recipes
+    /// that are still held or awaited remain too. End such waits first, for example with
+    /// [`Lock::cancel`](crate::recipes::Lock::cancel).
     ///
     /// # Errors
     /// The client keeps running, unless it is already closed.

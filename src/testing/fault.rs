@@ -109,7 +109,7 @@ impl Operation {
 /// Selects a request by its operation and its path.
 ///
 /// It also matches operations inside transactions, and reads that the client has merged. It never
-/// selects the requests that this crate's client sends by itself:
+/// selects two requests that this crate's client sends by itself:
 /// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` that probes a
 /// new connection.
 ///
