@@ -22,6 +22,10 @@ fn sizes_may_have_a_unit() {
         /a
         $ zkctl bench -d 10ms -n 2 -s 10K --json | wc -l
         4
+        $ zkctl bench -s 100000G
+        error: invalid value '100000G' for '--size <BYTES>': expected a size [..]
+        ...
+        [2]
         $ zkctl find /a --size 2G
         error: invalid value '2G' for '--size <BYTES>': expected a size [..]
         ...
