@@ -7,12 +7,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
+use zookeeper_blocking::testing::Lag;
 use zookeeper_blocking::{SessionState, Version};
 
 use super::{
     SECOND, SESSION, await_state, builder, builder_at, disconnect, ends_by, proxied_server, servers,
 };
 use crate::in_virtual_time;
+use crate::support::proxy::Proxy;
 use crate::support::wait::eventually;
 
 /// The longest pause between two attempts, and the time for a handshake.
@@ -152,5 +154,34 @@ fn fifty_clients_come_back_from_a_restart_in_time_and_not_all_at_once() {
             let spread = half[CLIENTS / 2] - half[0];
             assert!(spread > Duration::from_millis(50), "half of them came within {spread:?}");
         }
+    });
+}
+
+#[test]
+fn server_that_lacks_the_transaction_of_an_event_is_named_as_behind() {
+    in_virtual_time(|sim| {
+        let ensemble = sim.ensemble(servers().members(3));
+        let leader = ensemble.leader().expect("elected");
+        let lagging = ensemble.members().iter().find(|it| it.id() != leader.id()).expect("three");
+        let writer = builder_at(&leader.connect_string()).connect().expect("serves");
+        writer.ensure_path("/node").expect("new");
+        let proxy = Proxy::start(leader.address());
+        let client = builder(&proxy).connect().expect("serves");
+        let (_, _, watch) = client.watch_data("/node").expect("exists");
+        let replied = client.last_zxid();
+        lagging.lag(Lag::UntilNeeded).expect("runs");
+        let written = writer.set_data("/node", "new", Version::Any).expect("exists").mzxid;
+        assert_eq!(watch.recv().expect("an event").zxid, Some(written));
+
+        proxy.retarget(lagging.address());
+        proxy.cut();
+        thread::sleep(10 * SECOND);
+        let error = client.wait_connected(SECOND).expect_err("the server lags").to_string();
+        let cause = format!("it has zxid {replied:#x}, and this client has seen {written:#x}");
+        assert!(error.contains(&format!("the server is behind: {cause}")), "{error}");
+
+        lagging.catch_up().expect("runs");
+        client.wait_connected(SESSION).expect("the server has caught up");
+        assert_eq!(client.get_data("/node").expect("exists").0, b"new");
     });
 }
