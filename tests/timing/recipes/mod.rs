@@ -9,6 +9,7 @@ mod env;
 mod events;
 mod failed_work;
 mod first_reads;
+mod hand_overs;
 mod idle_watches;
 mod large_replies;
 mod leases;

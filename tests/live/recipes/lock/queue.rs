@@ -115,12 +115,17 @@ fn one_release_wakes_two_of_twenty_waiters() {
     proxy.reset_counts();
     first.release().expect("held");
     eventually("one is served", patience(), || served.load(Ordering::SeqCst) == 1);
-    // Only the waiter behind the new holder sends requests: two watches and a listing.
-    eventually("the next looks ahead", patience(), || proxy.counts().to_server.requests() >= 3);
+    // The waiter behind the new holder sets two watches and lists. The new holder lists too, but
+    // only if its event had no zxid.
+    let listings = if env.chroot.server().version() >= (3, 9) { 1 } else { 2 };
+    let requests = 2 + listings;
+    eventually("the next looks ahead", patience(), || {
+        proxy.counts().to_server.requests() >= requests
+    });
     let one = proxy.counts();
     assert_eq!(one.to_client.notifications, 2);
-    assert_eq!(one.to_server.ops.get(&op::GET_CHILDREN), Some(&1));
-    assert_eq!(one.to_server.requests(), 3, "{one:?}");
+    assert_eq!(one.to_server.ops.get(&op::GET_CHILDREN), Some(&listings));
+    assert_eq!(one.to_server.requests(), requests, "{one:?}");
     go_on.store(true, Ordering::SeqCst);
     for thread in threads {
         thread.join().expect("no panic");
