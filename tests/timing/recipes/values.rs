@@ -80,6 +80,30 @@ fn settled_children_are_those_that_did_not_change_for_a_while() {
     });
 }
 
+#[test]
+fn outage_is_no_quiet_time() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let writer = env.client();
+        writer.ensure_path("/workers/0").expect("new");
+        let proxy = env.proxy();
+        let client = env.through(&proxy).session_timeout(ms(30_000)).connect().expect("serves");
+        let watch = ChildrenWatch::new(&client, "/workers").expect("legal");
+        let waiting = thread::spawn(move || watch.wait_settled(ms(1_500), patience()));
+        for worker in 1..20 {
+            if worker == 3 {
+                proxy.refuse();
+                proxy.cut();
+            }
+            writer.ensure_path(&format!("/workers/{worker}")).expect("new");
+            thread::sleep(ms(200));
+        }
+        proxy.accept();
+        let seen = waiting.join().expect("no panic").expect("settled").expect("there");
+        assert_eq!(seen.names.len(), 20);
+    });
+}
+
 /// An update takes a turn after it has lost. This one keeps it, so the second waits for 50 ms.
 #[test]
 fn updates_of_threads_take_turns() {
