@@ -17,6 +17,7 @@ use zookeeper_blocking::{Acl, Client, Permissions, Result, Version, op};
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv, ms};
+use crate::support::wire;
 
 /// Each seed runs in a process of its own.
 static LINES: Lines = Lines(Mutex::new(Vec::new()));
@@ -29,7 +30,9 @@ impl log::Log for Lines {
     }
 
     fn log(&self, record: &log::Record<'_>) {
-        if record.target().starts_with("zookeeper_blocking::recipes") {
+        // The event thread logs the problems of clean-ups.
+        let targets = ["zookeeper_blocking::recipes", "zookeeper_blocking::io::event_thread"];
+        if targets.iter().any(|target| record.target().starts_with(target)) {
             self.0.lock().unwrap().push((record.level(), record.args().to_string()));
         }
     }
@@ -349,5 +352,21 @@ fn short_waits_of_two_memberships_and_a_failed_open_log_nothing() {
         client.close().expect("closed");
         assert!(Configuration::<u32>::open_with_default(&client, "/limit", 1, from_text).is_err());
         assert_eq!(lines(), []);
+    });
+}
+
+#[test]
+fn late_search_that_may_not_list_the_parent_ends_with_one_warning() {
+    in_virtual_time(|sim| {
+        let (env, client) = start(sim);
+        client.ensure_path("/lock").expect("new");
+        let proxy = env.proxy();
+        let lock = env.lock_through(&proxy);
+        proxy.drop_request(wire::op::CREATE2);
+        lock.acquire().expect("free").release().expect("held");
+        permit(&client, "/lock", Permissions::ADMIN);
+        proxy.reset_counts();
+        assert_warned("no further attempt: get_children /lock");
+        assert_eq!(proxy.counts().to_server.ops[&wire::op::GET_CHILDREN], 1);
     });
 }
