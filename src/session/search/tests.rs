@@ -158,7 +158,15 @@ impl Net {
         self.start = self.now;
         self.dialed.clear();
         self.greeted = None;
-        self.search.lost(cause, "lost", self.timeout, self.now);
+        self.search.lost(cause, "lost", self.session(), self.now);
+    }
+
+    fn session(&self) -> SessionAtDisconnect {
+        SessionAtDisconnect {
+            timeout: self.timeout,
+            guards_lost_at: None,
+            has_unanswered_write: false,
+        }
     }
 
     fn later(&mut self, after: Duration, event: NetEvent) {
@@ -268,7 +276,7 @@ impl Net {
 
     fn fail_handshake(&mut self, cause: DisconnectCause, why: ConnectError) {
         self.handshake_until = None;
-        self.search.lost(cause, why, self.timeout, self.now);
+        self.search.lost(cause, why, self.session(), self.now);
     }
 
     /// Lets time pass until a server has accepted the session, up to `limit`. Returns its address.

@@ -336,10 +336,24 @@ fn dial_that_was_given_up_or_overtaken_is_over() {
 }
 
 #[test]
+fn same_server_comes_last_after_an_unanswered_write_and_otherwise_first() {
+    for (has_unanswered_write, order) in [(true, [2, 3, 1]), (false, [1, 2, 3])] {
+        let mut net = Net::connected(by_address(3), ms(10_000));
+        net.peers.values_mut().for_each(|peer| *peer = Peer::Refuses);
+        net.dialed.clear();
+        let session = SessionAtDisconnect { has_unanswered_write, ..net.session() };
+        net.search.lost(DisconnectCause::Closed, "lost", session, net.now);
+        net.run_until_connected(ms(1_000));
+        let dialed: Vec<_> = net.dialed.iter().map(|(_, address)| *address).collect();
+        assert_eq!(dialed[..3], order.map(at));
+    }
+}
+
+#[test]
 fn loss_is_among_the_reasons_until_a_server_takes_the_session() {
     let mut net = Net::connected(by_address(2), ms(10_000));
     net.peers = BTreeMap::from([(at(1), Peer::Refuses), (at(2), Peer::HangsUp)]);
-    net.search.lost(DisconnectCause::Unusable, "no answer to a ping", ms(10_000), net.now);
+    net.search.lost(DisconnectCause::Unusable, "no answer to a ping", net.session(), net.now);
     assert_eq!(net.failed_hosts(), [("10.0.0.1:2181".into(), "no answer to a ping".into())]);
     net.run_until_connected(ms(1_000));
     let reasons = ["refused", "turned away"].map(str::to_owned);
