@@ -146,7 +146,7 @@ pub enum Applied {
     /// The request was not applied. It is safe to try again.
     ///
     /// After a lost reply, the recipes and `create_protected` can conclude this from a read. In
-    /// that case, a [late write](crate::guide::ordering#late-writes) is still possible.
+    /// that case, a [late write](crate::guide::ensemble_limits#late-writes) is still possible.
     No,
     /// The request was sent, but its outcome is not known, because no reply arrived or the reply
     /// cannot be read. It was applied once or not at all. If the call consists of several requests,

@@ -74,9 +74,9 @@ impl Client {
     /// another one, to continue the session. Watches are not transferred.
     ///
     /// First finishes the clean-up of dropped objects, such as lock guards, but does not wait for
-    /// [late writes](crate::guide::ordering#late-writes). If no server confirms a clean-up within
-    /// the close timeout, its node remains in the session. The nodes of locks and other recipes
-    /// that are still held or awaited remain too. End such waits first, for example with
+    /// [late writes](crate::guide::ensemble_limits#late-writes). If no server confirms a clean-up
+    /// within the close timeout, its node remains in the session. The nodes of locks and other
+    /// recipes that are still held or awaited remain too. End such waits first, for example with
     /// [`Lock::cancel`](crate::recipes::Lock::cancel).
     ///
     /// # Errors

@@ -43,10 +43,10 @@ use crate::recipes::queue::store::ItemStore;
 /// # What it does not promise
 /// * That every item is processed. A taken item is lost if its consumer dies, and may be lost if
 ///   `take` fails with an unknown outcome, or after a [late
-///   write](crate::guide::ordering#late-writes). A [`LockingQueue`](super::LockingQueue) keeps
-///   items until they have been processed.
+///   write](crate::guide::ensemble_limits#late-writes). A [`LockingQueue`](super::LockingQueue)
+///   keeps items until they have been processed.
 /// * That `try_take` on the leading server finds an item that was [just
-///   put](crate::guide::ordering#a-sync-on-the-leading-server).
+///   put](crate::guide::ensemble_limits#a-sync-on-the-leader).
 /// * Equal shares for the consumers. While the queue is empty, each put wakes all waiting
 ///   consumers, and the consumer with the shortest round trip to the servers may get every item.
 ///   While items wait, a consumer that keeps losing the race for the first item [makes the others

@@ -6,9 +6,9 @@
 //! twice, but the first write may never have reached the servers. So the client reads the node
 //! again, after a `sync`. By then the session has a new connection or has ended, and the servers
 //! refuse the writes of the old connection (`SESSIONMOVED`, `SESSIONEXPIRED`), except for [late
-//! writes](crate::guide::ordering#late-writes). If the node is unchanged, the write counts as not
-//! applied. If the node has changed, the client cannot tell who changed it, and the error says that
-//! the outcome is unknown.
+//! writes](crate::guide::ensemble_limits#late-writes). If the node is unchanged, the write counts
+//! as not applied. If the node has changed, the client cannot tell who changed it, and the error
+//! says that the outcome is unknown.
 
 use std::fmt;
 use std::sync::Arc;
@@ -48,9 +48,9 @@ use crate::recipes::watch::snapshot::is_same_data;
 ///
 /// # What it promises
 /// Each update is computed from the value that it replaces, and is not applied twice, except after
-/// a [late write](crate::guide::ordering#late-writes). If the reply is lost, and the client cannot
-/// find out whether the update was applied, the error's [`applied`](crate::Error::applied) returns
-/// [`Applied::Unknown`].
+/// a [late write](crate::guide::ensemble_limits#late-writes). If the reply is lost, and the client
+/// cannot find out whether the update was applied, the error's [`applied`](crate::Error::applied)
+/// returns [`Applied::Unknown`].
 ///
 /// # What it does not promise
 /// * First come, first served: the first to write wins, and the others read again. An update that

@@ -38,8 +38,8 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 ///
 /// # What it promises
 /// No addition overwrites another one, and none is applied twice, except after a [late
-/// write](crate::guide::ordering#late-writes). If the reply is lost, and the client cannot find out
-/// whether the addition was applied, the error's [`applied`](Error::applied) returns
+/// write](crate::guide::ensemble_limits#late-writes). If the reply is lost, and the client cannot
+/// find out whether the addition was applied, the error's [`applied`](Error::applied) returns
 /// [`Unknown`](crate::Applied::Unknown).
 ///
 /// # What it does not promise

@@ -112,8 +112,8 @@ impl ItemStore {
             return Err(error);
         }
         // After the `sync`, the servers apply nothing from the old connection, except for the late
-        // writes of `guide::ordering`. A transaction is atomic, so the first node shows the outcome
-        // for all nodes.
+        // writes of `guide::ensemble_limits`. A transaction is atomic, so the first node shows the
+        // outcome for all nodes.
         let Some(first) = removals.first() else { return Ok(RemovalOutcome::NotApplied) };
         let client = &self.target.client;
         match call.read_after_sync(client, || call.exists(client, &first.path)) {
