@@ -25,8 +25,10 @@ use crate::session::{Arming, Change, Outcome, Request};
 impl Client {
     /// Sends `op` and returns a [`Pending`] reply without waiting for it. This lets one thread send
     /// many requests in one round trip. The server performs them in the order of submission. If the
-    /// connection is lost, later requests may be performed although earlier ones were not; see
-    /// [`pipeline`](Self::pipeline).
+    /// connection is lost, later requests may be performed although earlier ones were not. So if a
+    /// write depends on an earlier one, wait for that reply first, or use a
+    /// [`transaction`](Self::transaction). A [`pipeline`](Self::pipeline) stops sending after the
+    /// loss.
     ///
     /// # Errors
     /// [`Error::Invalid`], [`Error::Busy`], [`Error::Closed`] and similar errors. Nothing was sent.
