@@ -96,7 +96,8 @@ fn servers_for(index: usize, ensemble: &Ensemble, tour: &Client) -> String {
 fn change(stage: &mut Stage, tour: &Client, config: &'static str) -> Result<(), Failure> {
     stage.say(format_args!("sets the configuration to {config:?}"));
     let start = Instant::now();
-    // Writing this twice does no harm, so the call may be repeated if its reply is lost.
+    // The tour must go on after a lost reply. For data that matters, write with a version instead;
+    // see `RetryPolicy::idempotent`.
     tour.with_retry(RetryPolicy::default().idempotent()).set_data(
         "/config",
         config,
