@@ -33,8 +33,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   seen, [if the lock has one holder at a time](super#fencing). Write to ZooKeeper itself through
 ///   [`transaction`](Self::transaction).
 /// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
-///   once. The fence and the transaction protect you even then. But fences can repeat after a
-///   [restore](crate::recipes#after-a-restore-of-the-servers-data).
+///   once. The fence and the transaction stop the former holder even then. But fences can repeat
+///   after a [restore](crate::recipes#after-a-restore-of-the-servers-data).
 ///
 /// # If the node is deleted
 /// An operator may delete the node to break the lock, or the servers may lose it in a restore. The
@@ -195,8 +195,10 @@ impl Hold {
     }
 
     /// Begins a transaction that succeeds only while the lock is held: its first operation, index
-    /// 0, checks the holder's node. The servers decide this, so a paused process or a wrong clock
-    /// can do no harm.
+    /// 0, checks the holder's node. The servers decide this, so a former holder cannot write, even
+    /// if it was paused or its clock is wrong. Give each write a version too, because that check
+    /// does not stop the current holder's own [late
+    /// write](crate::guide::ensemble_limits#late-writes).
     ///
     /// If the lock was lost, the transaction fails, and [`Error::is_lost`](crate::Error::is_lost)
     /// returns true. The error is [`Error::Transaction`](crate::Error::Transaction) at index 0, or

@@ -24,14 +24,14 @@
 //! # Fencing
 //! Each holder gets a fencing token, which this crate calls the *fence*. Pass it to the resource
 //! that the lock protects, and let the resource reject tokens smaller than the largest it has seen.
-//! For writes to ZooKeeper itself, use [`Hold::transaction`].
+//! For writes to ZooKeeper itself, use [`Hold::transaction`] with versions.
 //!
 //! That comparison needs a lock with one holder at a time. The holders of a semaphore or a read
 //! lock have different tokens, so use [`Sequencer::check`] for them.
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-//! use zookeeper_blocking::{Client, Version, recipes::Lock};
+//! use zookeeper_blocking::{Client, recipes::Lock};
 //!
 //! let store = |data: &str, fence: i64| println!("{data} with fence {fence}");
 //! let zk = Client::connect(connect_string)?;
@@ -40,8 +40,9 @@
 //!
 //! // Outside ZooKeeper: the store rejects fences smaller than the largest it has seen.
 //! store("report", guard.fence());
-//! // In ZooKeeper: the server applies this only while the lock is still held.
-//! guard.transaction().set_data("/reports/last", "worker 7", Version::Any).commit()?;
+//! // In ZooKeeper: the server applies this only while the lock is held and the node is unchanged.
+//! let (_, stat) = zk.get_data("/reports/last")?;
+//! guard.transaction().set_data("/reports/last", "worker 7", stat.version).commit()?;
 //! guard.release()?;
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```

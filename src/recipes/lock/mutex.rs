@@ -18,13 +18,14 @@ use crate::recipes::lock::role::ContenderRole;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use zookeeper_blocking::{Client, Version, recipes::Lock};
+/// use zookeeper_blocking::{Client, recipes::Lock};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// zk.ensure_path("/app/state")?;
 /// let lock = Lock::new(&zk, "/app/lock")?.identifier("worker 7");
 /// let guard = lock.acquire()?;
-/// guard.transaction().set_data("/app/state", "mine", Version::Any).commit()?;
+/// let (_, stat) = zk.get_data("/app/state")?;
+/// guard.transaction().set_data("/app/state", "mine", stat.version).commit()?;
 /// guard.release()?;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```

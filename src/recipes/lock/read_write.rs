@@ -152,13 +152,14 @@ impl ReadLock {
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use zookeeper_blocking::{Client, Version, recipes::WriteLock};
+/// use zookeeper_blocking::{Client, recipes::WriteLock};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// zk.ensure_path("/app/table")?;
 /// let table = WriteLock::new(&zk, "/app/table-lock")?;
 /// let guard = table.acquire()?;
-/// guard.transaction().set_data("/app/table", "new", Version::Any).commit()?;
+/// let (_, stat) = zk.get_data("/app/table")?;
+/// guard.transaction().set_data("/app/table", "new", stat.version).commit()?;
 /// // No writer comes in between.
 /// let guard = table.downgrade(guard)?;
 /// println!("{:?}", zk.get_children("/app/table")?);

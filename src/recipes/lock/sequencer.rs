@@ -35,7 +35,7 @@ use crate::recipes::common::target::Target;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use zookeeper_blocking::{Client, Version, recipes::{Lock, lock::Sequencer}};
+/// use zookeeper_blocking::{Client, recipes::{Lock, lock::Sequencer}};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// let guard = Lock::new(&zk, "/app/lock")?.acquire()?;
@@ -45,7 +45,8 @@ use crate::recipes::common::target::Target;
 /// // In another process, with a client of its own:
 /// let sequencer: Sequencer = header.parse()?;
 /// if sequencer.check(&zk)? {
-///     sequencer.transaction(&zk)?.set_data("/app/state", "mine", Version::Any).commit()?;
+///     let (_, stat) = zk.get_data("/app/state")?;
+///     sequencer.transaction(&zk)?.set_data("/app/state", "mine", stat.version).commit()?;
 /// }
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
