@@ -171,8 +171,8 @@ impl Session {
     /// Whether the session is still valid as far as this process knows: no server has reported it
     /// expired, and the client is not closed.
     ///
-    /// The session may nevertheless have expired. For a reliable answer, use
-    /// [`is_sure`](Self::is_sure).
+    /// The session may nevertheless have expired. [`is_sure`](Self::is_sure) also checks how long
+    /// the servers have been silent.
     pub fn is_alive(&self) -> bool {
         self.is_current() && !self.client.shared().is_forked()
     }
@@ -217,9 +217,10 @@ impl Session {
     ///
     /// **It is not reliable right after the whole machine was suspended**, or a virtual machine was
     /// paused, because the machine's monotonic clock stood still meanwhile. Until the client has
-    /// received a reply, this may return true for a session that has expired. If that can happen to
-    /// your program, protect its writes with a [transaction](Client::transaction) that checks your
-    /// node.
+    /// received a reply, this may return true for a session that has expired. A [stalled
+    /// follower](crate::guide::ensemble_limits#a-stalled-follower) can have the same effect. If
+    /// that can happen to your program, protect its writes with a
+    /// [transaction](Client::transaction) that checks your node.
     pub fn is_sure(&self) -> bool {
         match self.deadline() {
             Some(until) if Instant::now() < until => true,

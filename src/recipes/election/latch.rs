@@ -90,7 +90,7 @@ pub struct Latch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum CloseMode {
-    /// The listener is called with `None`, and returns before another candidate can be elected.
+    /// The listener is called with `None`, and the latch resigns only after that call has returned.
     NotifyLeader,
     /// The listener is not called any more.
     Silent,

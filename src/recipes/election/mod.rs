@@ -12,7 +12,8 @@
 //! * The servers never have more than one leader. The leader is the candidate that has waited
 //!   longest.
 //! * A [`Leadership`] reports the loss of its session before another candidate can be elected, even
-//!   if no server can be reached.
+//!   if no server can be reached. The [exceptions](crate::recipes#what-no-recipe-can-promise) are
+//!   the same as for locks.
 //!
 //! # What it does not promise
 //! * That a leader stops by itself: your code has to check the [`Leadership`]. See [`Hold`] for
@@ -88,11 +89,12 @@ pub use observer::Observer;
 /// The leader can publish a value, such as its address, with [`proclaim`](Leadership::proclaim).
 ///
 /// # What it does not promise
-/// * That a leader stops when it has to. The leader must check its [`Leadership`]. That reports a
-///   lost session before another candidate can be elected, but it reports a [deleted
-///   node](Hold#if-the-node-is-deleted) only afterwards. A process that was paused for longer than
-///   its session timeout may act once more. Protect what it writes with the [fencing
-///   token](Hold::fence) or the [transaction](Hold::transaction).
+/// * That a leader stops when it has to. The leader must check its [`Leadership`]. That
+///   [normally](crate::recipes#what-no-recipe-can-promise) reports a lost session before another
+///   candidate can be elected, but it reports a [deleted node](Hold#if-the-node-is-deleted) only
+///   afterwards. A process that was paused for longer than its session timeout may act once more.
+///   Protect what it writes with the [fencing token](Hold::fence) or the
+///   [transaction](Hold::transaction).
 /// * That there is a leader at all times. During a handover, nobody leads.
 ///
 /// # Other clients

@@ -35,6 +35,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 /// * That the guard reports in time if somebody deletes its node: the next client gets the lock at
 ///   once. The fence and the transaction stop the former holder even then. But fences can repeat
 ///   after a [restore](crate::recipes#after-a-restore-of-the-servers-data).
+/// * That it reports in time after [rare failures](crate::recipes#what-no-recipe-can-promise) of a
+///   server or of this machine.
 ///
 /// # If the node is deleted
 /// An operator may delete the node to break the lock, or the servers may lose it in a restore. The
@@ -132,13 +134,14 @@ impl Hold {
         self.own_node.fence
     }
 
-    /// Returns the time until which the lock's session certainly lasts, even if no server replies
-    /// any more: three quarters of the session timeout after the last write or
+    /// Returns the time until which the holder may rely on the lock's session, even if no server
+    /// replies any more: three quarters of the session timeout after the last write or
     /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So the
     /// deadline is valid even if the client's server is cut off from the leading server. It does
-    /// not cover a deleted node, or the shutdown of a member of
-    /// [ClickHouse Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None`
-    /// if the lock is lost.
+    /// not cover a deleted node, a [stalled
+    /// follower](crate::guide::ensemble_limits#a-stalled-follower), or the shutdown of a member of
+    /// [ClickHouse Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None` if the
+    /// lock is lost.
     ///
     /// If the client's server is the leading server and is cut off, it can answer for one tick
     /// longer than its followers wait, so the deadline then holds only for a session timeout of at

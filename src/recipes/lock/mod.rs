@@ -52,7 +52,7 @@
 //!   come, first served. A release wakes only the clients that are next in line, and those that
 //!   follow them directly.
 //! * If a lock is lost with its session, its guard reports the loss before another client can get
-//!   the lock, even if no server can be reached: see [`Hold`].
+//!   the lock, even if no server can be reached. [`Hold`] has the rare exceptions.
 //! * Each holder gets a [fence](Hold::fence): a number larger than every earlier holder's fence.
 //!   [`Hold::sequencer`] turns the fence into text that another process can check.
 //!

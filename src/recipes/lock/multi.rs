@@ -182,7 +182,7 @@ impl MultiLockGuard {
         self.holds.iter().all(Hold::is_held)
     }
 
-    /// Returns the time until which all locks are certainly held; see [`Hold::deadline`].
+    /// Returns the time until which the holder may rely on all locks; see [`Hold::deadline`].
     pub fn deadline(&self) -> Option<Instant> {
         self.holds.iter().map(Hold::deadline).min().flatten()
     }

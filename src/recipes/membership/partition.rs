@@ -104,7 +104,8 @@ impl<T> Partition<T> {
         self.wait(Deadline::after(timeout), || self.lost())
     }
 
-    /// Returns the time until which the items are certainly held; see [`Hold::deadline`].
+    /// Returns the time until which the owner may rely on holding the items; see
+    /// [`Hold::deadline`].
     pub fn deadline(&self) -> Option<Instant> {
         let deadline = self.session.deadline()?;
         if self.is_held() { Some(deadline) } else { None }

@@ -100,8 +100,9 @@ impl HeldItem {
         self.lost().is_none()
     }
 
-    /// Returns the time until which the item is certainly held, even if no server replies any more.
-    /// Each reply extends it. Returns `None` if the hold is lost.
+    /// Returns the time until which the consumer may rely on holding the item, as for a
+    /// [lock](crate::recipes::lock::Hold::deadline), even if no server replies any more. Returns
+    /// `None` if the hold is lost.
     pub fn deadline(&self) -> Option<Instant> {
         self.held.poll_deadline()
     }
