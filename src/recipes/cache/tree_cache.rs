@@ -216,9 +216,11 @@ impl Cache {
     /// Whether the client is connected and has read every change that a watch event has reported.
     /// During an outage that the client has not noticed yet, this still returns true.
     ///
-    /// A server sends the watch event for a change before it answers the write itself, or a later
-    /// [`sync`](Client::sync). So after this client's write or `sync`, a fresh cache shows the
-    /// change. Servers send no event for a node that this client may not read at that moment.
+    /// A server sends the watch event for a change before it answers the write itself. So after
+    /// this client's write, a fresh cache shows every change up to that write. A
+    /// [`sync`](Client::sync) has the same effect, except [on the leading
+    /// server](crate::guide::ensemble_limits#a-sync-on-the-leader). Servers send no event for a
+    /// node that this client may not read at that moment.
     pub fn is_fresh(&self) -> bool {
         self.tree.is_fresh(&self.target.client)
     }

@@ -97,7 +97,8 @@ impl Sequencer {
         path::parent(&self.path).unwrap_or("/")
     }
 
-    /// Asks the servers, and returns whether the lock was still held at that time. One round trip.
+    /// Asks the servers whether the lock is still held. One round trip. In rare cases the answer is
+    /// [out of date](Self#what-it-does-not-promise).
     ///
     /// # Errors
     /// * [`Error::Invalid`] if the node is outside the chroot of `client`.

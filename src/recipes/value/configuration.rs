@@ -276,8 +276,9 @@ impl<T: Send + Sync + 'static> Configuration<T> {
     /// nothing about what was read: the node may be missing, or its data refused; see
     /// [`problem`](Self::problem).
     ///
-    /// If the configuration is fresh after this client's write or [`sync`](Client::sync), it has
-    /// read every change up to that request.
+    /// If the configuration is fresh after this client's write, it has read every change up to that
+    /// write. A [`sync`](Client::sync) has the same effect, except [on the leading
+    /// server](crate::guide::ensemble_limits#a-sync-on-the-leader).
     pub fn is_fresh(&self) -> bool {
         self.watch.0.is_fresh()
     }
