@@ -30,7 +30,9 @@ impl ClientBuilder {
     /// The session, its locks and its watches are kept. Requests in flight get up to 1 s for their
     /// replies before the move. Like any reconnect, the move is reported as
     /// [`SessionState::Disconnected`](crate::SessionState::Disconnected), and with
-    /// [`WhenDisconnected::Fail`](crate::WhenDisconnected::Fail) the calls of that moment fail.
+    /// [`WhenDisconnected::Fail`](crate::WhenDisconnected::Fail) the calls of that moment fail. A
+    /// return to a server that has stalled can cause a [late
+    /// write](crate::guide::ensemble_limits#late-writes), so write with versions.
     #[doc(alias("reconnect", "nearest", "fallback_session_lifetime"))]
     pub fn prefer_first_hosts(mut self, interval: Duration) -> Self {
         let second = Duration::from_secs(1);

@@ -42,7 +42,7 @@ use crate::recipes::queue::locking_store::LockingStore;
 /// * One consumer at a time holds an item, for as long as its session lives. If the consumer dies
 ///   or drops the item, another consumer gets the item.
 /// * [`consume`](HeldItem::consume) removes the item only if this consumer still holds it; one
-///   transaction does both. Even if the reply is lost, the client finds out whether it succeeded.
+///   transaction does both. If the reply is lost, the client checks whether it succeeded.
 /// * Each item stays in the queue until it has been consumed, unless the queue's node is
 ///   [deleted while in use](super#deleting-a-queue-that-is-in-use).
 ///
@@ -51,6 +51,8 @@ use crate::recipes::queue::locking_store::LockingStore;
 ///   when another consumer gets the item. So check [`is_held`](HeldItem::is_held), and write to
 ///   ZooKeeper itself within [`consume_with`](HeldItem::consume_with), or in a handler by
 ///   [`add_to_consume`](HeldItem::add_to_consume).
+/// * To notice a [late write](crate::guide::ensemble_limits#late-writes). An item can then stay
+///   held although no consumer works on it.
 /// * Anything that a [`Queue`](super::Queue) does not promise about fairness, length, or the
 ///   deletion of the queue's node.
 ///

@@ -63,8 +63,8 @@
 //!
 //! A queue serves its items in a strict order: by priority or due time, and then first in, first
 //! out. A [`Queue`] delivers each item at most once, and a [`LockingQueue`] delivers it at least
-//! once. Their pages have the details, and the next two sections have the exceptions. A
-//! [`Consumer`] also goes past items that keep failing.
+//! once. Their pages have the details and limits, and the next two sections have further
+//! exceptions. A [`Consumer`] also goes past items that keep failing.
 //!
 //! # Deleting a queue that is in use
 //!

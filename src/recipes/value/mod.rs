@@ -22,9 +22,10 @@
 //! ```
 //!
 //! # What they promise
-//! No change is lost. Each update is computed from the value that it replaces, and is applied once
-//! or not at all. If a lost connection leaves the outcome unknown,
-//! [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
+//! Each update is computed from the value that it replaces, so concurrent updates do not overwrite
+//! each other. It is applied once or not at all, except after a [late
+//! write](crate::guide::ensemble_limits#late-writes). If a lost connection leaves the outcome
+//! unknown, [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
 //!
 //! # What they do not promise
 //! That all processes see the same value at the same moment: a server may lag a little behind the
