@@ -151,6 +151,8 @@ pub enum Applied {
     /// The request was sent, but its outcome is not known, because no reply arrived or the reply
     /// cannot be read. It was applied once or not at all. If the call consists of several requests,
     /// some of them may have been applied, or the call may continue in the background.
+    ///
+    /// Call [`sync`](crate::Client::sync) before you read to find out whether it was applied.
     Unknown,
 }
 

@@ -52,6 +52,10 @@ impl Client {
     /// client should attach to its session, because each would keep taking the connection from the
     /// other. To hand the session over, use [`detach`](Self::detach).
     ///
+    /// To force an expiry in a test, attach to the session and close it through another server:
+    /// after a close through the same follower, this client can stay `Connected` until its next
+    /// write.
+    ///
     /// # Errors
     /// * [`Error::SessionExpired`] while there is no session, or if this handle is
     ///   [bound to a session](Self::session) that no longer exists.
@@ -136,6 +140,9 @@ impl Client {
 /// | has its connection closed during a write, and its server still works | continues: the client tries the other servers, and comes back |
 /// | loses its connection otherwise, and reaches another server | expires at once, and its watches end |
 /// | moves by itself, as for [`ClientBuilder::prefer_first_hosts`](crate::ClientBuilder::prefer_first_hosts) | continues: the client comes back to its server, if that is still in its list of hosts |
+///
+/// If the connection is lost during the create that makes the session global, the session survives,
+/// but the reconnect can take two thirds of the session timeout.
 #[derive(Clone, Debug)]
 pub struct Session {
     client: Client,
