@@ -198,8 +198,9 @@ impl Glob {
         self.wait_until(from, Deadline::after(timeout))
     }
 
-    /// Like [`wait`](Self::wait), but does not wait: returns `None` if nothing has changed. Asks
-    /// the server only if `from` is later than every transaction that this client has seen.
+    /// Like [`wait`](Self::wait), but does not wait: returns `None` if no change has arrived, also
+    /// during an outage; see [`is_fresh`](Self::is_fresh). Asks the server only if `from` is later
+    /// than every transaction that this client has seen.
     ///
     /// # Errors
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): there will be no more changes.

@@ -22,7 +22,8 @@
 //! # What they do not promise
 //! To be up to date at every moment, nor to show every intermediate state: two writes in quick
 //! succession may appear as one. With a [`reread_budget`](crate::ClientBuilder::reread_budget) of
-//! 0, a change that an ACL has hidden arrives only after a reconnect.
+//! 0, a change that an ACL has hidden arrives only after a reconnect. A new cache starts from the
+//! state of its server, which may lag behind the others.
 //!
 //! # Layout
 //! Caches create no nodes, and work with the nodes of any program.

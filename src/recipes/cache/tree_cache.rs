@@ -335,7 +335,8 @@ impl CacheEvents {
         self.recv_until(Deadline::after(timeout))
     }
 
-    /// Like [`recv`](Self::recv), but does not wait: returns `None` if nothing has changed.
+    /// Like [`recv`](Self::recv), but does not wait: returns `None` if no change has arrived, also
+    /// during an outage; see [`is_fresh`](Cache::is_fresh).
     ///
     /// # Errors
     /// Those of [`recv`](Self::recv), if the cache has ended.

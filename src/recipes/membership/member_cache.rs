@@ -155,7 +155,8 @@ impl MemberEvents {
         self.recv_until(Deadline::after(timeout))
     }
 
-    /// Like [`recv`](Self::recv), but does not wait: returns `None` if nothing has changed.
+    /// Like [`recv`](Self::recv), but does not wait: returns `None` if no change has arrived, also
+    /// during an outage; see [`is_fresh`](MemberCache::is_fresh).
     ///
     /// # Errors
     /// Those of [`recv`](Self::recv), if the cache has ended.

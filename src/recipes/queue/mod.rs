@@ -64,7 +64,9 @@
 //! A queue serves its items in a strict order: by priority or due time, and then first in, first
 //! out. A [`Queue`] delivers each item at most once, and a [`LockingQueue`] delivers it at least
 //! once. Their pages have the details and limits, and the next two sections have further
-//! exceptions. A [`Consumer`] also goes past items that keep failing.
+//! exceptions. A [`Consumer`] also goes past items that keep failing. Right after an outage, a
+//! consumer of a delay queue can take an item from its old listing before a newer item that was due
+//! earlier.
 //!
 //! # Deleting a queue that is in use
 //!
@@ -79,13 +81,15 @@
 //! node, and create it as a persistent node.
 //!
 //! Consumers usually detect a new node: the first consumer writes the node once, with the same
-//! data, and all consumers check its version. In the following cases the check fails. Then the new
-//! item is lost, and the old item may be delivered twice.
+//! data, and all consumers check its version. In the following cases the check can fail. Then the
+//! new item is lost, and the old item may be delivered twice.
 //! * The queue is bounded, another program writes its node, or no consumer may write the node.
 //! * A consumer's request is delayed until another consumer has started on the new node.
 //! * A consumer still holds an old item while another consumer holds the new item with the same
 //!   name. For the first 1,000 sequence numbers, the versions of the two holds reveal this 15 times
 //!   out of 16.
+//! * A consumer holds an old item of more than 64 KiB, and consumes it after a new item has got the
+//!   same name.
 //!
 //! # When the numbers run out
 //!

@@ -100,6 +100,9 @@ impl SharedCount {
 
     /// Sets the number if nobody else has set it since it was `read`. Returns whether it was set.
     ///
+    /// Only the version is compared, so this can overwrite a node that was deleted and created
+    /// again meanwhile.
+    ///
     /// # Errors
     /// See [`AtomicValue::update`].
     #[doc(alias("trySetCount"))]
@@ -133,7 +136,8 @@ impl SharedCount {
         self.parse_or_seed("recv", self.watch.recv_timeout(timeout)?)
     }
 
-    /// Like [`recv`](Self::recv), but does not wait: returns `None` if nobody has set the number.
+    /// Like [`recv`](Self::recv), but does not wait: returns `None` if no change has arrived, also
+    /// during an outage; see [`is_fresh`](Self::is_fresh).
     ///
     /// # Errors
     /// See [`recv`](Self::recv).

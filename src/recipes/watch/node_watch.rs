@@ -65,7 +65,8 @@ macro_rules! node_watch {
 
             /// Like [`recv`](Self::recv), but does not wait for a change. It asks the server only
             /// the first time, after a change or a reconnect, and if the last request was more than
-            /// 20 s ago.
+            /// 20 s ago. So it can also return [`TryRecv::Unchanged`] during an outage; see
+            /// [`is_fresh`](Self::is_fresh).
             ///
             /// While another thread waits on this handle or a clone, this returns
             /// [`TryRecv::Unchanged`], and the other thread gets the next state.

@@ -19,7 +19,8 @@
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TryRecv<T> {
-    /// Nothing has changed since the last state that was returned.
+    /// No change was reported since the last state that was returned. That also happens during an
+    /// outage; see [`is_fresh`](crate::recipes::DataWatch::is_fresh).
     Unchanged,
     /// The node no longer exists, or nobody leads any more. (`recv` returns `None` for this.)
     Absent,
