@@ -78,6 +78,10 @@ use crate::recipes::lock::queue::LockQueue;
 /// The backoff doubles from 1 s to 30 s. It starts again after a term that has lasted 30 s or has
 /// not failed. A panic in the call with `None` is only logged. The latch cannot notice work that
 /// hangs, or that fails on another thread.
+///
+/// # Cost
+/// The same as for an [`Election`](crate::recipes::Election#cost): a hand-over usually takes one
+/// round trip, but two before ZooKeeper 3.9 and on ClickHouse Keeper.
 #[must_use = "dropping the latch ends its candidacy"]
 #[doc(alias = "LeaderLatch")]
 pub struct Latch {

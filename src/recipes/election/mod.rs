@@ -107,8 +107,9 @@ pub use observer::Observer;
 ///
 /// # Cost
 ///
-/// Without other candidates, being elected costs one round trip, and so does resigning. A
-/// hand-over costs the same as in a [`Lock`](crate::recipes::Lock#cost).
+/// Without other candidates, being elected costs one round trip, and so does resigning. A hand-over
+/// costs the same as in a [`Lock`](crate::recipes::Lock#cost): usually one round trip, but two
+/// before ZooKeeper 3.9 and on ClickHouse Keeper.
 #[derive(Clone)]
 #[doc(alias = "LeaderSelector")]
 pub struct Election {

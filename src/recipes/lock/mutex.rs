@@ -42,9 +42,14 @@ use crate::recipes::lock::role::ContenderRole;
 /// # Cost
 /// Acquiring an uncontended lock costs one round trip, and so does releasing it. A contender that
 /// has to wait sends up to four more requests: three watches, and a listing of all contenders. It
-/// sends them before its turn, so the lock passes between processes in one round trip. It takes two
-/// after a hold of 20 s or more, after a reconnect, and from one
-/// [`WriteLock`](crate::recipes::WriteLock) to the next.
+/// sends them before its turn, so the lock passes between processes in one round trip.
+///
+/// That hand-over takes two round trips if the waiter must list the contenders after the release:
+/// * always before ZooKeeper 3.9 and on [ClickHouse
+///   Keeper](crate::guide::compatibility#clickhouse-keeper), whose [events have no
+///   zxid](crate::guide::ensemble_limits#reads-after-an-event);
+/// * after a hold of 20 s or more, and after a reconnect;
+/// * from one [`WriteLock`](crate::recipes::WriteLock) to the next.
 ///
 /// Threads of one client skip these requests when they pass the lock to each other, however many
 /// threads wait, provided that each holder releases the lock within 10 ms.

@@ -3,7 +3,9 @@
 //! Each contender creates a node at the end of the queue, and waits until no rival is before it.
 //! Its *predecessor* is the last rival before it. It watches one rival at a time: first the rival
 //! before its predecessor, and then the predecessor; see [`look_ahead`](super::look_ahead). So a
-//! release wakes two waiters, however many there are, or the readers behind two writers.
+//! release wakes two waiters, however many there are, or the readers behind two writers. If events
+//! have no zxid, as before ZooKeeper 3.9, it watches only its predecessor, and lists the contenders
+//! afterwards.
 //!
 //! Consecutive contenders of one client need neither the watch nor the listing: see
 //! [`hand_over`](super::hand_over).

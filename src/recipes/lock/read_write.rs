@@ -52,6 +52,11 @@ use crate::recipes::lock::who_holds::{ContenderKind, ContenderName};
 ///   one.
 /// * To stop a process that was paused and has lost the lock meanwhile: see [`Hold`].
 ///
+/// # Cost
+/// The same as for a [`Lock`](crate::recipes::Lock#cost). A hand-over between processes takes two
+/// round trips instead of one before ZooKeeper 3.9, on ClickHouse Keeper, and from one writer to
+/// the next.
+///
 /// # Layout
 ///
 /// ```text
@@ -147,8 +152,8 @@ impl ReadLock {
 /// does.
 ///
 /// Writers and readers together get the lock first come, first served. See [`ReadLock`] for the
-/// shared side, the layout, and what is not promised. [`downgrade`](Self::downgrade) turns a held
-/// write lock into a read lock.
+/// shared side, the cost, the layout, and what is not promised. [`downgrade`](Self::downgrade)
+/// turns a held write lock into a read lock.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

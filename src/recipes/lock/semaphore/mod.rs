@@ -57,8 +57,11 @@ use limit::{LeaseLimit, LimitStorage};
 ///   never grant more leases than the maximum, but such a process does not know of the loss yet.
 ///
 /// # Cost
-/// Acquiring a lease costs three round trips, or five with `try_acquire`. Releasing it costs one. It
-/// passes to a waiting process in three. One semaphore grants at most one lease in three round trips.
+/// Acquiring a lease costs three round trips, or five with `try_acquire`. Releasing it costs one.
+/// It passes to a waiting process in three. Callers take turns at an internal
+/// [`Lock`](crate::recipes::Lock#cost), so one semaphore grants at most one lease in three round
+/// trips. Between processes, that is four before ZooKeeper 3.9 and on ClickHouse Keeper, where the
+/// hand-over of that lock takes two.
 ///
 /// # Layout
 ///
