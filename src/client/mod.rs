@@ -303,6 +303,9 @@ impl Client {
 
     /// Returns the id (zxid) of the last transaction that the server had applied when it sent its
     /// latest reply.
+    ///
+    /// Events do not raise this number, so an [event's zxid](crate::WatchedEvent::zxid) can be
+    /// larger. After a reconnect, the session continues only on a server that has reached both.
     pub fn last_zxid(&self) -> i64 {
         self.shared().last_zxid()
     }

@@ -20,6 +20,10 @@ pub struct WatchedEvent {
     pub state: SessionState,
     /// The id (zxid) of the transaction that caused the event. It is `None` for changes that were
     /// made while the client was disconnected, and with servers before 3.9, which do not report it.
+    ///
+    /// After a reconnect, the session continues only on a server that has applied this transaction.
+    /// Without a zxid, a read can then show a [state from before the
+    /// event](crate::guide::ensemble_limits#reads-after-an-event).
     pub zxid: Option<i64>,
     /// Identifies the event within this client. All watches that report the same event have the
     /// same id, so a program with several watches on a node can recognise duplicates. The id is 0

@@ -81,6 +81,9 @@ macro_rules! node_watch {
             /// the same for `quiet`. Use it to react once to many changes, for example while a
             /// fleet starts. This is Kazoo's `PatientChildrenWatch`.
             ///
+            /// A `sync` and a read confirm the quiet time, so an outage does not count as quiet.
+            /// `timeout` must cover `quiet` and those two round trips.
+            ///
             /// # Errors
             /// Those of [`recv`](Self::recv); also
             /// [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if the changes did not stop.
