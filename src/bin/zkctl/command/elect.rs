@@ -14,9 +14,9 @@ use crate::style::Style;
 
 /// Run a command as the leader: one at a time, on one of many machines
 ///
-/// The candidate that has waited longest is elected next. The command is stopped before anybody
-/// else can be elected. It finds the same variables in its environment as with `lock`, and zkctl
-/// exits as it does.
+/// The candidate that has waited longest is elected next. If the leadership is lost, the command is
+/// stopped; as with `lock`, it can overlap with the next leader's in rare cases. It finds the same
+/// variables in its environment as with `lock`, and zkctl exits as it does.
 ///
 /// The leader passes SIGHUP on to its command, but SIGHUP ends a candidate that waits. To reload on
 /// all machines, send it to the command itself. Under nohup, zkctl ignores SIGHUP, and does not

@@ -12,9 +12,10 @@ use crate::failure::Failure;
 
 /// Run a command while holding a lock
 ///
-/// First come, first served. zkctl exits as the command does. If the lock is lost, for example
-/// because no server answers any more, the command is stopped before anybody else can get the lock,
-/// and the exit code is 124.
+/// First come, first served. zkctl exits as the command does. If the lock is lost, the command is
+/// stopped, and the exit code is 124. If no server answers any more, that normally happens before
+/// anybody else can get the lock. But two commands can overlap, for example if the holder's node is
+/// deleted or a server stalls.
 ///
 /// The command finds ZKCTL_LOCK_PATH, ZKCTL_LOCK_NODE, ZKCTL_SESSION_ID and ZKCTL_LOCK_TOKEN in its
 /// environment. The token is larger than those of all earlier holders: let what you protect refuse
