@@ -47,9 +47,9 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "TIME", value_parser = duration, env = "ZKCTL_TIMEOUT", hide_env = true)]
     pub(crate) timeout: Option<Duration>,
 
-    /// The session timeout to ask for, which is how long a dead holder keeps its lock. Where lock,
-    /// elect, queue take, barrier, party, service, watch and ui hold or wait, the default is 30s
-    /// [default: 10s]
+    /// The session timeout to ask for, which is how long a dead holder keeps its lock [default: 30s
+    /// where lock, elect, queue take, barrier, party, service, watch and ui hold or wait; otherwise
+    /// 10s]
     #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
     pub(crate) session_timeout: Option<Duration>,
 
