@@ -9,15 +9,17 @@ use crate::transfer::{
 
 /// Create the nodes of an export
 ///
-/// The whole file is checked before the first write; a long pipe is kept in $TMPDIR for that. Nodes
-/// that are there already and equal are passed over, so an import that was interrupted continues
-/// when it is started again, with credentials that may read them. An incomplete export is imported
-/// as far as it goes, with a warning and the exit code 0; if its last line is cut off, delete that
-/// line first. For ACLs and sequence counters, see `zkctl cp --help`. import deletes nothing;
-/// `zkctl mirror @FILE PATH` does. For a directory, use `zkctl cp -r @DIRECTORY PATH`.
+/// The format of the whole file is checked before the first write; a long pipe is kept in $TMPDIR
+/// for that. Nodes that are there already and equal are passed over, so an import that was
+/// interrupted continues when it is started again, with credentials that may read them. An
+/// incomplete export is imported as far as it goes, with a warning and the exit code 0; if its last
+/// line is cut off, delete that line first. For ACLs and sequence counters, see `zkctl cp --help`.
+/// import deletes nothing; `zkctl mirror @FILE PATH` does. For a directory, use `zkctl cp -r
+/// @DIRECTORY PATH`.
 ///
-/// A node whose path, data and ACL exceed 1 MiB together needs --max-buffer, and servers that accept
-/// it. That includes a node that was set to just below the limit.
+/// A node whose path, data and ACL exceed 1 MiB together needs --max-buffer, and servers that
+/// accept it. That includes a node that was set to just below the limit. A node that is too large
+/// is refused only when its turn comes, so earlier nodes may be written by then.
 ///
 /// The file may be written by hand, with the fields of `export`, and with container (true) or
 /// ttl_ms. Other fields are ignored, unless they look like a misspelt one of these. Lines may be

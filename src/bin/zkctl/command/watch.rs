@@ -45,7 +45,8 @@ pub(crate) struct Watch {
     data: bool,
 
     /// Run the command when there was no change for this long. If the changes go on, run it after
-    /// ten times as long, or after 5s if that is longer
+    /// ten times as long, or after 5s if that is longer. An outage counts as a time without
+    /// changes; if it has hidden some, the command runs again afterwards
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "100ms")]
     debounce: Duration,
 
