@@ -55,9 +55,9 @@ use crate::recipes::common::target::Target;
 /// * That the lock is still held after `check` has returned true: it may be lost while the reply is
 ///   on its way.
 /// * That `check` is up to date if its server is a [former
-///   leader](crate::recipes#what-no-recipe-can-promise), or if it is the leader and the holder has
-///   [just changed](crate::guide::ensemble_limits#a-sync-on-the-leader). `transaction` is safe even
-///   then.
+///   leader](crate::guide::ensemble_limits#a-leading-server-that-is-cut-off), or if it is the
+///   leader and the holder has [just changed](crate::guide::ensemble_limits#a-sync-on-the-leader).
+///   `transaction` is safe even then.
 /// * To be a secret. Any client that can list the lock's nodes can create a sequencer. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and
