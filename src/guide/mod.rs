@@ -32,6 +32,7 @@ page!(basics, "basics.md", if feature = "testing");
 page!(coming_from, "coming_from.md");
 page!(compatibility, "compatibility.md");
 page!(embedding, "embedding.md", if feature = "testing");
+page!(ensemble_limits, "ensemble_limits.md");
 page!(errors, "errors.md", if feature = "testing");
 page!(failure, "failure.md", if feature = "testing");
 page!(first_service, "first_service.md", if feature = "testing");
