@@ -34,8 +34,9 @@ fn main() -> Result<()> {
     let zk = Client::builder(&servers).attach(session.clone()).connect()?;
 
     let guard = Lock::new(&zk, "/lock/door")?.identifier("first").acquire()?;
-    // The server checks the lock and writes in one step, so no delay can come in between.
-    guard.transaction().set_data("/lock/state", "by the first", Version::Any).commit()?;
+    let (_, stat) = zk.get_data("/lock/state")?;
+    // The server checks the lock and the version, and writes, all in one step.
+    guard.transaction().set_data("/lock/state", "by the first", stat.version).commit()?;
     println!("first: acquired the lock and wrote; held: {}", guard.is_held());
 
     let second = Lock::new(&other, "/lock/door")?.identifier("second");
@@ -59,8 +60,9 @@ fn main() -> Result<()> {
     let next = waiting.join().expect("no panic")?;
     println!("second: acquired the lock; its fence is larger: {}", next.fence() > guard.fence());
 
-    let late = guard.transaction().set_data("/lock/state", "too late", Version::Any).commit();
-    println!("first: late write refused: {}", matches!(late, Err(Error::SessionExpired { .. })));
+    // Without a version, only the lost lock stops this write.
+    let write = guard.transaction().set_data("/lock/state", "too late", Version::Any).commit();
+    println!("first: next write refused: {}", matches!(write, Err(Error::SessionExpired { .. })));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
 
     // Another store must get the fencing token with each write, and must reject smaller tokens.
@@ -76,5 +78,5 @@ fn main() -> Result<()> {
 // in the queue: second
 // first: lost the lock (the session expired); held: false
 // second: acquired the lock; its fence is larger: true
-// first: late write refused: true
+// first: next write refused: true
 // state: "by the first"
