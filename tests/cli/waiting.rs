@@ -3,7 +3,10 @@
 use std::io::Write;
 use std::process::Stdio;
 
-use crate::support::proxy::{Act, Pick, Proxy, Way};
+use zookeeper_blocking::testing::{Ensemble, Release};
+
+use crate::support::proxy::{Act, Kind, Pick, Proxy, Way};
+use crate::support::server::fresh_chroot;
 use crate::support::wire::op;
 use crate::terminal::Terminal;
 
@@ -63,6 +66,96 @@ fn wait_whose_time_ends_while_it_reads_a_changed_node_exits_with_1() {
     proxy.once(Way::ToServer, Pick::Op(op::GET_DATA), 2, Act::Lose);
     let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
     terminal.shows(&format!("$ zkctl -z {servers} wait /a --value done -w 10s\n[1]"));
+}
+
+/// Runs `attempt` with longer and longer times for `--within`, until it returns this exit code. On
+/// a busy machine, a short time may end before the first read does.
+#[track_caller]
+fn eventually_exits_with(expected: i32, attempt: impl Fn(&str) -> Option<i32>) {
+    let mut codes = Vec::new();
+    for within in ["500ms", "2s", "8s", "30s"] {
+        let code = attempt(within);
+        if code == Some(expected) {
+            return;
+        }
+        codes.push(code);
+    }
+    panic!("expected the exit code {expected}, but got {codes:?}");
+}
+
+/// Returns the exit code of `wait`. `line` runs after the server has answered the first `read`.
+fn wait_disturbed_by(terminal: &Terminal, args: &str, read: i32, line: &str) -> Option<i32> {
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let mut other = terminal.command(line);
+    proxy.before(Way::ToClient, Pick::Op(read), 1, move || {
+        other.output().expect("a shell");
+    });
+    let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
+    let output = terminal.command(&format!("timeout 90 zkctl -z {servers} wait {args}")).output();
+    proxy.disarm();
+    output.expect("a shell").status.code()
+}
+
+/// Returns the exit code of a `wait` for a missing node.
+fn wait_in_vain(proxy: &Proxy, within: &str) -> Option<i32> {
+    let line = format!("zkctl -z {} wait /never -w {within}", proxy.connect_string());
+    let output = Terminal::new().command(&line).output();
+    proxy.disarm();
+    output.expect("a shell").status.code()
+}
+
+/// Since 3.8.4 and 3.9.2, servers send no event for this node.
+const CREATE_PRIVATE: &str = "zkctl create /private '' world:anyone:w";
+
+#[test]
+fn wait_finds_a_new_private_node_at_the_end_of_its_time() {
+    eventually_exits_with(0, |within| {
+        let args = format!("/private -w {within}");
+        wait_disturbed_by(&Terminal::new(), &args, op::EXISTS, CREATE_PRIVATE)
+    });
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn endless_wait_finds_a_new_private_node() {
+    let code = wait_disturbed_by(&Terminal::new(), "/private", op::EXISTS, CREATE_PRIVATE);
+    assert_eq!(code, Some(0));
+}
+
+#[test]
+fn wait_for_a_node_that_has_become_unreadable_exits_with_7() {
+    eventually_exits_with(7, |within| {
+        let terminal = Terminal::new();
+        terminal.shows("$ zkctl set -c /a first");
+        let args = format!("/a --value done -w {within}");
+        wait_disturbed_by(&terminal, &args, op::GET_DATA, "zkctl acl set /a world:anyone:wa")
+    });
+}
+
+#[test]
+fn wait_whose_time_ends_without_a_connection_exits_with_8() {
+    eventually_exits_with(8, |within| {
+        let proxy = Proxy::start(fresh_chroot().server().address());
+        proxy.once(Way::ToClient, Pick::Op(op::EXISTS), 1, Act::Cut);
+        proxy.once(Way::ToServer, Pick::Handshake, 2, Act::Hold);
+        wait_in_vain(&proxy, within)
+    });
+}
+
+/// A server of 3.4 closes the connection if a client removes a watch, so no read may follow that.
+#[test]
+fn wait_whose_time_ends_on_3_4_exits_with_1() {
+    let ensemble = Ensemble::builder().members(1).release(Release::V3_4).start().expect("a server");
+    let address = ensemble.connect_string().parse().expect("one address");
+    eventually_exits_with(1, |within| {
+        let proxy = Proxy::start(address);
+        let code = wait_in_vain(&proxy, within);
+        let requests = proxy.seen().into_iter().filter(|seen| seen.way == Way::ToServer);
+        let mut after_removal =
+            requests.skip_while(|seen| seen.kind != Kind::Op(op::REMOVE_WATCHES));
+        assert!(after_removal.all(|seen| seen.kind != Kind::Op(op::EXISTS)));
+        code
+    });
 }
 
 #[test]
