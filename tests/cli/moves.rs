@@ -111,6 +111,55 @@ fn source_stays_until_its_counter_is_carried_over() {
     );
 }
 
+/// Returns a proxy that replaces /old/a before the first frame of this operation. Both nodes have
+/// the version 0.
+fn replacing_proxy(terminal: &Terminal, way: Way, operation: i32) -> Proxy {
+    terminal.shows("$ zkctl create -p /old/a first\n/old/a");
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let mut replace = terminal.command("zkctl rm /old/a && zkctl create /old/a second");
+    proxy.before(way, Pick::Op(operation), 1, move || {
+        assert!(replace.output().expect("a shell").status.success());
+    });
+    proxy
+}
+
+#[test]
+fn small_move_spares_a_node_that_was_deleted_and_created_again() {
+    let terminal = Terminal::new();
+    let proxy = replacing_proxy(&terminal, Way::ToClient, op::GET_ACL);
+    let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
+    terminal.shows(&format!(
+        "
+        $ zkctl -z {servers} mv /old/a /new
+        zkctl: /old/a: somebody else has deleted the node and created it again
+        [6]
+        $ zkctl ls /; zkctl get -n /old/a
+        old
+        second
+        "
+    ));
+}
+
+/// `mv` deletes 1,000 nodes at a time, and begins with the last names.
+#[test]
+fn large_move_spares_a_node_that_was_replaced_while_it_deleted_others() {
+    let terminal = Terminal::new();
+    let proxy = replacing_proxy(&terminal, Way::ToServer, op::MULTI);
+    let source = format!("zk://{}{}/old", proxy.connect_string(), terminal.chroot.path());
+    terminal.shows(&format!(
+        "
+        $ seq -f 'create /old/b%g x' 1000 | zkctl txn >/dev/null; zkctl mv -q {source} /new
+        zkctl: [..]/old/a: somebody else has deleted the node and created it again
+        zkctl: [..]/old: copied, but not all of it is deleted
+        [6]
+        $ zkctl ls /old; zkctl get -n /old/a; zkctl get -n /new/a
+        a
+        second
+        first
+        "
+    ));
+}
+
 /// Moves a queue from /old to /new, and runs a line after its nodes were copied.
 fn move_disturbed_by(line: &str) -> Terminal {
     let terminal = Terminal::new();

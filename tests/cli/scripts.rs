@@ -124,3 +124,21 @@ fn edited_data_is_written_unless_somebody_else_was_faster() {
         "#,
     );
 }
+
+#[test]
+fn edit_spares_a_node_that_was_deleted_and_created_again() {
+    Terminal::new().shows(
+        "
+        $ zkctl create /a one
+        /a
+        $ EDITOR='zkctl rm /a; zkctl create /a theirs; echo mine >' zkctl edit /a
+        /a
+        zkctl: your text is in [..]
+        zkctl: /a: somebody else has deleted the node and created it again
+        [6]
+        $ cat $TMP/zkctl-*; zkctl get -n /a
+        mine
+        theirs
+        ",
+    );
+}

@@ -154,6 +154,21 @@ fn edited_data_is_written_after_a_question() {
 
 #[test]
 #[ignore = "needs tmux; use scripts/test"]
+fn editor_spares_a_node_that_was_deleted_and_created_again() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl create /a one\n/a");
+    let screen = Screen::open(&terminal, 24, "EDITOR='echo mine >' zkctl ui /a");
+    screen.shows_part("││one ");
+    screen.press("e");
+    screen.shows_part("write 4 bytes to /a?");
+    terminal.shows("$ zkctl rm /a; zkctl create /a theirs\n/a");
+    screen.press("y");
+    screen.shows_part("somebody else has deleted the node and created it again; your text is in");
+    terminal.shows("$ zkctl get -n /a; cat $TMP/zkctl-*\ntheirs\nmine");
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn editor_gets_all_keys() {
     let terminal = terminal();
     let editor = terminal.directory.join("editor");

@@ -159,6 +159,8 @@ pub(crate) const NO: u8 = 1;
 pub(crate) const NO_NODE: u8 = 3;
 /// The exit code if a node exists already.
 pub(crate) const EXISTS: u8 = 4;
+/// The exit code if somebody else has changed or replaced a node.
+pub(crate) const CHANGED: u8 = 6;
 /// The exit code if the user may not do something.
 pub(crate) const NOT_ALLOWED: u8 = 7;
 /// The exit code if a lock, a leadership or a queue's item was lost.
@@ -189,7 +191,7 @@ fn exit_code_of(error: &Error) -> u8 {
             Some(Code::NoNode) => NO_NODE,
             Some(Code::NodeExists) => EXISTS,
             Some(Code::NotEmpty) => 5,
-            Some(Code::BadVersion) => 6,
+            Some(Code::BadVersion) => CHANGED,
             Some(Code::NoAuth | Code::AuthFailed | Code::SessionClosedRequireSaslAuth) => {
                 NOT_ALLOWED
             }

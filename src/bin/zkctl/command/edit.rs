@@ -25,8 +25,8 @@ impl Edit {
         let Some(draft) = Draft::edit(&context.signals, &path, &data, stat)? else {
             return context.note(format_args!("{path}: nothing was changed"));
         };
-        let Err((error, file)) = draft.write(client) else { return Ok(()) };
+        let Err((failure, file)) = draft.write(client) else { return Ok(()) };
         context.note(format_args!("your text is in {}", file.display()))?;
-        Err(error.into())
+        Err(failure)
     }
 }

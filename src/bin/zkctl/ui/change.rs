@@ -56,8 +56,8 @@ impl PendingWrite {
                 let path = draft.path.clone();
                 match draft.write(client) {
                     Ok(stat) => Ok(format!("{path} has version {} now", stat.version)),
-                    Err((error, file)) => {
-                        let why = Failure::from(error).message().unwrap_or_default();
+                    Err((failure, file)) => {
+                        let why = failure.message().unwrap_or_default();
                         Err(Failure::usage(format!("{why}; your text is in {}", file.display())))
                     }
                 }
