@@ -142,3 +142,19 @@ fn edit_spares_a_node_that_was_deleted_and_created_again() {
         ",
     );
 }
+
+#[test]
+fn edited_data_with_crlf_keeps_its_ending() {
+    Terminal::new().shows(
+        r#"
+        $ printf 'a\r\nb' | zkctl set -c /a -; EDITOR='printf "\r\n" >>' zkctl edit /a
+        zkctl: /a: nothing was changed
+        $ EDITOR='printf "c\r\n" >>' zkctl edit /a; zkctl get /a | od -An -c
+           a  \r  \n   b   c
+        $ printf 'a\r\n' | zkctl set /a -; EDITOR='printf "b\r\n" >>' zkctl edit /a; zkctl get /a | od -An -c
+           a  \r  \n   b  \r  \n
+        $ printf 'a\r' | zkctl set /a -; EDITOR='echo >>' zkctl edit /a
+        zkctl: /a: nothing was changed
+        "#,
+    );
+}
