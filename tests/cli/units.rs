@@ -14,6 +14,22 @@ fn times_may_have_days_and_weeks() {
 }
 
 #[test]
+fn negative_or_huge_time_gets_a_plain_message() {
+    Terminal::new().shows(
+        "
+        $ for time in -7 -7s 1e30 inf nan 99999999999d; do zkctl wait / -w=$time 2>&1 | grep error; done
+        error: invalid value '-7' for '--within <TIME>': a time cannot be negative
+        error: invalid value '-7s' for '--within <TIME>': a time cannot be negative
+        error: invalid value '1e30' for '--within <TIME>': expected a time such as 500ms, 10s, 1m30s or 1d12h
+        error: invalid value 'inf' for '--within <TIME>': expected a time such as [..]
+        error: invalid value 'nan' for '--within <TIME>': expected a time such as [..]
+        error: invalid value '99999999999d' for '--within <TIME>': expected a time such as [..]
+        $ zkctl wait / -w 1d12h
+        ",
+    );
+}
+
+#[test]
 fn sizes_may_have_a_unit() {
     Terminal::new().shows(
         "
