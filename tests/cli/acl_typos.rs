@@ -99,3 +99,17 @@ fn backup_with_joined_entries_needs_exact_or_a_mark() {
         "#,
     );
 }
+
+#[test]
+fn error_in_an_acl_file_names_its_line() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; mkdir in; for line in sasl:bob:rwx '"a" sasl:bob:r' '"a": sasl:bob' digest:ops:pw:r '"a": sasl:bob:read,sasl:alice:r'; do printf '# readers\r\n\r\nworld:anyone:r\r\n%s\r\nsasl:alice:r\r\n' "$line" >in/zknode.acl; zkctl cp @in /a; done; zkctl ls /
+        zkctl: in/zknode.acl: expected scheme:id:permissions [..] (line 4)
+        zkctl: in/zknode.acl: expected "NAME": ACL (line 4)
+        zkctl: in/zknode.acl: expected scheme:id:permissions [..] (line 4)
+        zkctl: in/zknode.acl: digest:ops needs the hash of a password; [..] (line 4); --exact takes it as it is
+        zkctl: in/zknode.acl: the ACL can be read as [..] (line 4); --exact takes it as it is
+        "#,
+    );
+}

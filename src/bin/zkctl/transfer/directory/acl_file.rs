@@ -67,15 +67,12 @@ impl DirectoryAcls {
     }
 
     fn parse(text: &str, purpose: Purpose) -> Result<Self, String> {
-        let parse_acl = |text: &str| text.parse().map(AclList::into_entries);
         let mut own = Vec::new();
         let mut exceptions = BTreeMap::new();
-        for line in content_lines(text) {
-            if line.starts_with('"') {
-                let (name, acl) = split_exception(line).ok_or(r#"expected "NAME": ACL"#)?;
-                exceptions.insert(name, parse_acl(acl)?);
-            } else {
-                own.extend(parse_acl(line)?);
+        for (number, line) in content_lines(text) {
+            match parse_line(line).map_err(|why| at_line(number, &why))? {
+                (Some(name), acl) => _ = exceptions.insert(name, (number, acl)),
+                (None, acl) => own.push((number, acl)),
             }
         }
         // For an open node of ClickHouse Keeper, earlier releases wrote an empty line.
@@ -83,14 +80,32 @@ impl DirectoryAcls {
             return Err("the file has no ACL for its directory, such as world:anyone:r".into());
         }
         if purpose.checks_acls() {
-            for acl in std::iter::once(&own).chain(exceptions.values()) {
-                check_acl(acl).map_err(|why| format!("{why}; --exact takes it as it is"))?;
+            for (number, acl) in own.iter().chain(exceptions.values()) {
+                check_acl(acl)
+                    .map_err(|why| at_line(*number, &why) + "; --exact takes it as it is")?;
             }
-        } else if own.is_empty() {
+        }
+        let mut own: Vec<Acl> = own.into_iter().flat_map(|(_, acl)| acl).collect();
+        if own.is_empty() && !purpose.checks_acls() {
             own.push(Acl::open());
         }
+        let exceptions = exceptions.into_iter().map(|(name, (_, acl))| (name, acl)).collect();
         Ok(Self { own: Some(own), exceptions })
     }
+}
+
+/// Returns the name of the child, if the line is an exception, and the ACL.
+fn parse_line(line: &str) -> Result<(Option<String>, Vec<Acl>), String> {
+    let parse_acl = |text: &str| text.parse().map(AclList::into_entries);
+    if !line.starts_with('"') {
+        return Ok((None, parse_acl(line)?));
+    }
+    let (name, acl) = split_exception(line).ok_or(r#"expected "NAME": ACL"#)?;
+    Ok((Some(name), parse_acl(acl)?))
+}
+
+fn at_line(number: usize, why: &str) -> String {
+    format!("{why} (line {number})")
 }
 
 fn split_exception(line: &str) -> Option<(String, &str)> {

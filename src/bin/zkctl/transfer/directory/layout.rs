@@ -163,9 +163,10 @@ pub(super) fn leads_into(link: &Path, directory: &Path) -> bool {
     file.is_file() && !below.iter().any(|name| name.eq_ignore_ascii_case(GIT))
 }
 
-/// Returns the trimmed lines that are neither empty nor comments.
-pub(super) fn content_lines(text: &str) -> impl Iterator<Item = &str> {
-    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+/// Returns the trimmed lines that are neither empty nor comments, with their numbers.
+pub(super) fn content_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let lines = (1..).zip(text.lines().map(str::trim));
+    lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
 }
 
 pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {

@@ -184,7 +184,7 @@ pub(super) fn data(path: &Path, max_data: usize) -> Result<Vec<u8>, Failure> {
 
 fn counter(path: &Path) -> Result<u32, Failure> {
     let text = text_file::read(path)?;
-    let lines: Vec<&str> = content_lines(&text).collect();
+    let lines: Vec<&str> = content_lines(&text).map(|(_, line)| line).collect();
     let number = lines.join(" ").parse::<i32>().ok().and_then(|number| number.try_into().ok());
     number.ok_or_else(|| invalid(path, "this must be one number from 0 to 2147483647"))
 }
