@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use zookeeper_blocking::testing::{Ensemble, Release};
 
@@ -68,19 +69,25 @@ fn wait_whose_time_ends_while_it_reads_a_changed_node_exits_with_1() {
     terminal.shows(&format!("$ zkctl -z {servers} wait /a --value done -w 10s\n[1]"));
 }
 
-/// Runs `attempt` with longer and longer times for `--within`, until it returns this exit code. On
-/// a busy machine, a short time may end before the first read does.
+/// Checks the exit code of a `wait`, which `attempt` runs with the given time for `--within`.
+///
+/// On a busy machine, a read can run out of time, and the attempt then shows nothing. The first
+/// read then causes the exit code 8, and the last read causes 1 after a further second. Only such
+/// an attempt is followed by one with more time.
 #[track_caller]
-fn eventually_exits_with(expected: i32, attempt: impl Fn(&str) -> Option<i32>) {
-    let mut codes = Vec::new();
-    for within in ["500ms", "2s", "8s", "30s"] {
-        let code = attempt(within);
-        if code == Some(expected) {
-            return;
+fn assert_exits_with(expected: i32, attempt: impl Fn(&str) -> Option<i32>) {
+    for within in [500, 2_000, 8_000, 30_000].map(Duration::from_millis) {
+        let start = Instant::now();
+        let code = attempt(&format!("{}ms", within.as_millis()));
+        let is_overdue = start.elapsed() >= within + Duration::from_secs(1);
+        match code {
+            Some(code) if code == expected => return,
+            Some(8) => {}
+            Some(1) if is_overdue => {}
+            _ => panic!("expected the exit code {expected}, but got {code:?}"),
         }
-        codes.push(code);
     }
-    panic!("expected the exit code {expected}, but got {codes:?}");
+    panic!("a read has run out of time in each attempt");
 }
 
 /// Returns the exit code of `wait`. `line` runs after the server has answered the first `read`.
@@ -109,7 +116,7 @@ const CREATE_PRIVATE: &str = "zkctl create /private '' world:anyone:w";
 
 #[test]
 fn wait_finds_a_new_private_node_at_the_end_of_its_time() {
-    eventually_exits_with(0, |within| {
+    assert_exits_with(0, |within| {
         let args = format!("/private -w {within}");
         wait_disturbed_by(&Terminal::new(), &args, op::EXISTS, CREATE_PRIVATE)
     });
@@ -124,7 +131,7 @@ fn endless_wait_finds_a_new_private_node() {
 
 #[test]
 fn wait_for_a_node_that_has_become_unreadable_exits_with_7() {
-    eventually_exits_with(7, |within| {
+    assert_exits_with(7, |within| {
         let terminal = Terminal::new();
         terminal.shows("$ zkctl set -c /a first");
         let args = format!("/a --value done -w {within}");
@@ -134,7 +141,7 @@ fn wait_for_a_node_that_has_become_unreadable_exits_with_7() {
 
 #[test]
 fn wait_whose_time_ends_without_a_connection_exits_with_8() {
-    eventually_exits_with(8, |within| {
+    assert_exits_with(8, |within| {
         let proxy = Proxy::start(fresh_chroot().server().address());
         proxy.once(Way::ToClient, Pick::Op(op::EXISTS), 1, Act::Cut);
         proxy.once(Way::ToServer, Pick::Handshake, 2, Act::Hold);
@@ -147,7 +154,7 @@ fn wait_whose_time_ends_without_a_connection_exits_with_8() {
 fn wait_whose_time_ends_on_3_4_exits_with_1() {
     let ensemble = Ensemble::builder().members(1).release(Release::V3_4).start().expect("a server");
     let address = ensemble.connect_string().parse().expect("one address");
-    eventually_exits_with(1, |within| {
+    assert_exits_with(1, |within| {
         let proxy = Proxy::start(address);
         let code = wait_in_vain(&proxy, within);
         let requests = proxy.seen().into_iter().filter(|seen| seen.way == Way::ToServer);
