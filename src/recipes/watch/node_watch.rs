@@ -81,8 +81,9 @@ macro_rules! node_watch {
             /// the same for `quiet`. Use it to react once to many changes, for example while a
             /// fleet starts. This is Kazoo's `PatientChildrenWatch`.
             ///
-            /// A `sync` and a read confirm the quiet time, so an outage does not count as quiet.
-            /// `timeout` must cover `quiet` and those two round trips.
+            /// Unless `quiet` is zero, a `sync` and a read confirm the quiet time, so an outage does
+            /// not count as quiet. The state must last through those two round trips too (three for
+            /// a missing node), and `timeout` must cover them.
             ///
             /// # Errors
             /// Those of [`recv`](Self::recv); also

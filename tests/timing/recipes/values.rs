@@ -8,7 +8,7 @@ use zookeeper_blocking::{CreateMode, RecipeError, Version};
 
 use super::env::{LIMIT, PROMPTLY, TestEnv, assert_late, is_late, ms, patience, promptly};
 use crate::in_virtual_time;
-use crate::support::proxy::Way;
+use crate::support::proxy::{Pick, Way};
 use crate::support::wire::op;
 
 #[test]
@@ -101,6 +101,28 @@ fn outage_is_no_quiet_time() {
         proxy.accept();
         let seen = waiting.join().expect("no panic").expect("settled").expect("there");
         assert_eq!(seen.names.len(), 20);
+    });
+}
+
+#[test]
+fn quiet_time_of_zero_needs_no_confirmation() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let writer = env.client();
+        writer.ensure_path("/workers").expect("new");
+        let proxy = env.proxy();
+        let client = env.through(&proxy).connect().expect("serves");
+        // Each request of the watch finds a new worker.
+        for nth in 1..=20 {
+            let writer = writer.clone();
+            proxy.before(Way::ToServer, Pick::AnyOp, nth, move || {
+                writer.ensure_path(&format!("/workers/{nth}")).expect("new");
+            });
+        }
+        let watch = ChildrenWatch::new(&client, "/workers").expect("legal");
+        let seen = watch.wait_settled(ms(0), patience()).expect("settled").expect("there");
+        proxy.disarm();
+        assert_eq!(seen.names.len(), 1);
     });
 }
 
