@@ -4,6 +4,7 @@
 //! |---|---|
 //! | which servers and options does a seed get? | `world.rs` |
 //! | what does the operator do? | `operator.rs` |
+//! | does a holder read what the former holder wrote? | `counter.rs` |
 //! | how many guards say that they hold? | `holders.rs` |
 //! | what do the processes do, and what is checked? | `scenarios/` |
 
@@ -16,6 +17,7 @@ macro_rules! ensure {
     };
 }
 
+mod counter;
 mod holders;
 mod operator;
 mod scenarios;

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::NameStyle;
 use zookeeper_blocking::testing::{NodeKind, Release};
-use zookeeper_blocking::{
-    Acl, Client, Code, CreateMode, Error, Permissions, RecipeError, Result, op,
-};
+use zookeeper_blocking::{Acl, Client, Code, Error, Permissions, RecipeError, Result, op};
 use zookeeper_sim::{Fault, Sim};
 
 use super::history;
+use crate::counter;
 use crate::operator::Action;
 use crate::world::{Shared, World, millis, secs};
 
@@ -124,7 +123,7 @@ impl Contest {
         let others = if self.hides_acl { Permissions::from_bits(15) } else { Permissions::ALL };
         let acl = [Acl::digest("admin", "secret", Permissions::ALL), Acl::world(others)];
         for path in directories {
-            client.create(&history::counter(path), "0", CreateMode::Persistent).unwrap();
+            counter::create(&client, path);
             if self.hides_acl || world.chance(0.4) {
                 client.ensure_path(path.rsplit_once('/').unwrap().0).unwrap();
                 client.call(op::Create::new(*path).data("the admin's").acl(acl.clone())).unwrap();

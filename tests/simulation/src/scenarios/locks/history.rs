@@ -6,16 +6,8 @@ use std::sync::Arc;
 use zookeeper_blocking::Acl;
 use zookeeper_blocking::testing::{Change, HistoryEntry, NodeKind};
 
+use crate::counter::number;
 use crate::world::World;
-
-/// The path of the counter that the holders of a lock increment. The operator leaves it alone.
-pub fn counter(lock: &str) -> String {
-    format!("/count{}", lock.replace('/', "-"))
-}
-
-pub fn number(data: &[u8]) -> Option<u32> {
-    std::str::from_utf8(data).ok()?.parse().ok()
-}
 
 pub fn parent(path: &str) -> &str {
     path.rsplit_once('/').unwrap().0

@@ -12,6 +12,7 @@ use zookeeper_blocking::{Error, Loss, RecipeError, Result, Version};
 
 use super::contest::{Contest, RECOVERY, Turn};
 use super::history;
+use crate::counter;
 use crate::holders::Holders;
 use crate::operator::{Act, Action};
 use crate::world::{Shared, millis, secs};
@@ -114,16 +115,16 @@ impl Turn<'_> {
     /// Adds one to the counter of an exclusive lock, with no other protection than the guard's.
     pub fn increment(&self, hold: &Hold) {
         let (world, sequencer) = (self.contest.world, hold.sequencer());
-        let counter = history::counter(sequencer.lock_path());
-        let Ok((data, _)) = hold.session().get_data(&counter) else { return };
-        let next = history::number(&data).unwrap() + 1;
+        let path = counter::path(sequencer.lock_path());
+        let Some(value) = counter::read(world, hold) else { return };
+        let next = value + 1;
         self.nap(secs(8));
         let is_delegated = world.chance(0.3);
         let fenced = match is_delegated {
             true => sequencer.transaction(self.client).unwrap(),
             false => hold.transaction(),
         };
-        let Err(error) = fenced.set_data(counter, next.to_string(), Version::Any).commit() else {
+        let Err(error) = fenced.set_data(path, next.to_string(), Version::Any).commit() else {
             return;
         };
         world.sometimes("a fenced write is refused", error.is_lost());

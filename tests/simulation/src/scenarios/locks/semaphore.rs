@@ -11,6 +11,7 @@ use zookeeper_sim::Sim;
 
 use super::contest::{Contest, Handles, Turn, Wait};
 use super::history::{self, parent};
+use crate::counter::number;
 use crate::holders::Holders;
 use crate::world::{Shared, World, secs};
 
@@ -102,7 +103,7 @@ fn check_history(world: World, (queue, leases): (&str, &str), own: u32, followed
     history::replay(world, |change, entry, tree| {
         let stored = followed.and_then(|path| match (path, &tree.get(path)?.data[..]) {
             (SHARED_COUNT, data) => data.try_into().ok().map(u32::from_be_bytes),
-            (_, data) => history::number(data),
+            (_, data) => number(data),
         });
         maxima.push((stored.unwrap_or(own), entry.zxid));
         let Change::Create { path, kind: NodeKind::Ephemeral(session), .. } = change else {

@@ -14,6 +14,7 @@ use zookeeper_sim::{Fault, Process, Sim};
 
 use super::terms::Terms;
 use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, timeout};
+use crate::counter::{self, Increment};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -24,6 +25,7 @@ type Settled = BTreeMap<Process, (Client, Option<Arc<Latch>>)>;
 
 pub fn run(sim: Sim) {
     let world = World::new(sim);
+    counter::create(&world.zk.client().unwrap(), PATH);
     let (terms, settled) = (Terms::new(world), Shared::<Settled>::default());
     let (count, latches) = (sim.random(2..=3), sim.choose(&[0.3, 0.7, 1.0]));
     let style = sim.choose(&[NameStyle::Kazoo, NameStyle::Curator]);
@@ -90,6 +92,7 @@ fn campaign(world: World, terms: Terms, election: &Election) {
     let weak = Arc::downgrade(&leadership);
     let says_so = move || weak.upgrade().is_some_and(|it| it.is_held());
     terms.begin(leadership.fence(), leadership.path(), says_so);
+    let increment = Increment::begin(world, &leadership);
     if world.chance(0.3) {
         let _ = leadership.proclaim(format!("{:?}", world.now()));
     }
@@ -99,6 +102,7 @@ fn campaign(world: World, terms: Terms, election: &Election) {
         world.nap(secs(20));
     }
     world.sometimes("a leadership is lost", !leadership.is_held());
+    increment.into_iter().for_each(Increment::commit);
     if world.chance(0.5) {
         let _ = Arc::into_inner(leadership).map(Leadership::resign);
     }
@@ -121,6 +125,7 @@ fn run_latch(world: World, terms: Terms, election: &Election) -> Option<Arc<Latc
     let (own, leads) = (Shared::<Weak<Latch>>::default(), Shared::new(false));
     let (has_started, works) = (Shared::new(false), world.chance(0.5));
     let (is_closing, nodes) = (Shared::new(false), Shared::<Vec<(Session, String)>>::default());
+    let increment = Shared::new(None);
     let listener = move |leadership: Option<&Leadership>| {
         let led = std::mem::replace(&mut *leads.lock(), leadership.is_some());
         world.assert("the listener hears of each term once", led != leadership.is_some());
@@ -132,6 +137,8 @@ fn run_latch(world: World, terms: Terms, election: &Election) -> Option<Arc<Latc
         let (latch, fence) = (own.lock().clone(), leadership.fence());
         let says_so = move || latch.upgrade().is_some_and(|it| it.fence() == Some(fence));
         terms.begin(fence, leadership.path(), says_so);
+        let begun = Increment::begin(world, leadership);
+        *increment.lock() = begun;
         if world.chance(0.3) {
             let _ = leadership.proclaim(format!("{:?}", world.now()));
         }
@@ -158,6 +165,8 @@ fn run_latch(world: World, terms: Terms, election: &Election) -> Option<Arc<Latc
     if world.is_healed() {
         return Some(latch);
     }
+    let increment = increment.lock().take();
+    increment.into_iter().for_each(Increment::commit);
     *is_closing.lock() = true;
     let mode = world.choose(&[None, Some(CloseMode::Silent), Some(CloseMode::NotifyLeader)]);
     let (latch, mode) = Arc::into_inner(latch).zip(mode)?;

@@ -12,6 +12,7 @@ use zookeeper_blocking::recipes::membership::{Partition, PartitionMember, Partit
 use zookeeper_sim::{Fault, Process, Sim};
 
 use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, stay, timeout};
+use crate::counter::{self, Increment};
 use crate::holders::Holders;
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
@@ -34,6 +35,9 @@ pub fn run(sim: Sim) {
     let (world, shares) = (World::new(sim), Shared::<Shares>::default());
     let (count, items) = (sim.random(2..=3), sim.random(1..=3) as usize);
     let holders = &*Vec::from_iter((0..items).map(|_| Holders::new(world, 1))).leak();
+    let admin = world.zk.client().unwrap();
+    (0..items).for_each(|item| counter::create(&admin, &format!("/app/locks/{item}")));
+    drop(admin);
     world.processes(count, move |number| {
         let (client, process) = (world.client(), sim.current_process().unwrap());
         shares.lock().insert(process, Some(Weak::new()));
@@ -101,6 +105,8 @@ fn work(
         let admit = |item: &usize| holders[*item].admit(Item(partition.clone(), *item));
         let items = Vec::from_iter(partition.items().map(admit));
         shares.lock().insert(world.current_process().unwrap(), Some(Arc::downgrade(&partition)));
+        let begin = |(_, hold)| Increment::begin(world, hold);
+        let increments = Vec::from_iter(partition.iter().filter_map(begin));
         let mut change = None;
         while change.is_none() && goes_on() {
             let left =
@@ -109,6 +115,7 @@ fn work(
         }
         world.sometimes("a partition is lost", change == Some(PartitionState::Failure));
         world.nap(secs(3));
+        increments.into_iter().for_each(Increment::commit);
         let is_back = change.is_some() && partition.state() == PartitionState::Acquired;
         world.assert("the state of a partition does not go back", !is_back);
         drop(items);
