@@ -25,11 +25,14 @@ pub fn run(sim: Sim) {
     };
     let slot = |path| Slot { record: format!("{path}/lease_holder"), terms: Terms::new(world) };
     let (is_multi, slots) = (paths[0] != PATH, &*Vec::from_iter(paths.iter().map(slot)).leak());
-    let (count, served, idle) = (sim.random(2..=3), Shared::new(0), Shared::default());
+    let count = sim.random(2..=3);
+    let served = Shared::new(0);
+    let idle = Shared::default();
     world.processes(count, move |number| {
         let hours = sim.choose(&[-2, 0, 0, 2]);
         sim.current_process().unwrap().step_wall_clock(hours * 3_600_000);
-        let (client, duration) = (world.client(), sim.duration(secs(1)..=secs(40)));
+        let client = world.client();
+        let duration = sim.duration(secs(1)..=secs(40));
         let (name, acl) = (sim.choose(&[String::new(), number.to_string()]), acl_of(number));
         let acquire: Box<Acquire> = if is_multi {
             let lease = MultiLease::new(&client, PATH, slots.len() as u32, duration).unwrap();
@@ -55,7 +58,10 @@ pub fn run(sim: Sim) {
         };
         let longest = sim.choose(&[secs(8), secs(20)]);
         while !world.is_healed() {
-            holder.step();
+            holder.step(sim.choose(STEPS));
+            if sim.chance(0.1) {
+                holder.release_late();
+            }
             sim.sometimes(
                 "a lease runs out",
                 holder.guard.as_ref().is_some_and(|it| !it.is_held()),
@@ -87,6 +93,17 @@ type Acquire = dyn Fn(Option<Duration>) -> Result<Option<HeldLease>>;
 /// A session, and the time of one of its calls during which other processes held all slots.
 type Idle = (i64, Range<Duration>);
 
+/// What a process does next. Without a guard, it waits instead of releasing or renewing.
+#[derive(Clone, Copy)]
+enum Step {
+    Release,
+    Renew,
+    Try,
+    Wait,
+}
+
+const STEPS: &[Step] = &[Step::Release, Step::Renew, Step::Renew, Step::Try, Step::Wait];
+
 struct Slot {
     record: String,
     terms: Terms,
@@ -106,17 +123,16 @@ struct Holder {
 }
 
 impl Holder {
-    fn step(&mut self) {
+    fn step(&mut self, step: Step) {
         let world = self.world;
         let rivals = Vec::from_iter(self.slots.iter().map(|it| it.terms.of_another_process()));
         let (start, session) = (world.now(), self.client.session_id());
         let end = self.guard.as_ref().filter(|it| it.is_held()).map(|it| it.end());
         let is_releasing = Instant::now() < self.releases_until;
-        let step = world.random(0..=4);
         let result = match (step, &self.guard) {
-            (0, Some(_)) => self.release(),
-            (1 | 2, Some(guard)) => guard.renew().map(|renewed| self.begin(renewed)),
-            (3, _) => (self.acquire)(None).map(|held| self.begin(held)),
+            (Step::Release, Some(_)) => self.release(),
+            (Step::Renew, Some(guard)) => guard.renew().map(|renewed| self.begin(renewed)),
+            (Step::Try, _) => (self.acquire)(None).map(|held| self.begin(held)),
             _ => (self.acquire)(Some(timeout(world))).map(|held| self.begin(held)),
         };
         if matches!(result, Ok(false)) && end.is_some_and(|end| Instant::now() < end) {
@@ -134,6 +150,14 @@ impl Holder {
             self.idle.lock().push((session, time));
         }
         self.is_sure = result.is_ok() && !is_releasing;
+    }
+
+    /// Works until just after the lease's end, so that the release meets the next holder's acquire.
+    fn release_late(&mut self) {
+        let Some(guard) = &self.guard else { return };
+        let left = guard.end().saturating_duration_since(Instant::now());
+        std::thread::sleep(left + millis(self.world.random(50..=150)));
+        self.step(Step::Release);
     }
 
     /// Returns false if another process has the lease.
