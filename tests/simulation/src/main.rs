@@ -4,6 +4,7 @@
 //! |---|---|
 //! | which servers and options does a seed get? | `world.rs` |
 //! | what does the operator do? | `operator.rs` |
+//! | how does a client lose its server at its turn? | `turn_faults.rs` |
 //! | does a holder read what the former holder wrote? | `counter.rs` |
 //! | how many guards say that they hold? | `holders.rs` |
 //! | what do the processes do, and what is checked? | `scenarios/` |
@@ -21,6 +22,7 @@ mod counter;
 mod holders;
 mod operator;
 mod scenarios;
+mod turn_faults;
 mod world;
 
 use std::process::ExitCode;

@@ -11,6 +11,10 @@ use zookeeper_blocking::{Client, ClientBuilder, WhenDisconnected, WhenFull, dige
 use zookeeper_sim::{Fault, Process, Sim};
 
 use crate::operator::{self, Act, Action};
+use crate::turn_faults::{self, HandOverSender, TurnMonitor};
+
+const RELEASES: &[Release] =
+    &[Release::V3_9, Release::V3_9, Release::V3_9, Release::V3_8_0, Release::V3_4];
 
 pub const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -61,6 +65,8 @@ pub struct World {
     pub containers: bool,
     /// What the operator has begun to do.
     pub acts: Shared<Vec<Act>>,
+    /// It is `None` in a world without [`turn_faults`].
+    hand_overs: Option<HandOverSender>,
     is_healed: &'static AtomicBool,
 }
 
@@ -74,14 +80,33 @@ impl Deref for World {
 
 impl World {
     pub fn new(sim: Sim) -> Self {
-        let releases =
-            [Release::V3_9, Release::V3_9, Release::V3_9, Release::V3_8_0, Release::V3_4];
-        Self::with(sim, sim.choose(&releases), |servers| servers)
+        Self::with(sim, sim.choose(RELEASES), |servers| servers)
+    }
+
+    /// Returns a world for recipes whose clients take turns. A third of the seeds get
+    /// [`turn_faults`], and an ensemble that is large enough to have followers without clients.
+    pub fn for_turns(sim: Sim) -> Self {
+        if !sim.chance(1.0 / 3.0) {
+            return Self::new(sim);
+        }
+        let world = Self::start(sim, sim.choose(RELEASES), &[5], |servers| servers);
+        Self { hand_overs: Some(Shared::default()), ..world }
     }
 
     /// Lets `change` override the servers' settings.
     pub fn with(sim: Sim, release: Release, change: impl FnOnce(Builder) -> Builder) -> Self {
-        let (members, read_only) = (sim.choose(&[1, 3, 3, 3, 5]), sim.chance(0.2));
+        Self::start(sim, release, &[1, 3, 3, 3, 5], change)
+    }
+
+    /// Starts an ensemble that has one of the `sizes`.
+    fn start(
+        sim: Sim,
+        release: Release,
+        sizes: &[usize],
+        change: impl FnOnce(Builder) -> Builder,
+    ) -> Self {
+        let members = sim.choose(sizes);
+        let read_only = sim.chance(0.2);
         let (tick, session_timeout) = sim.choose(&[(1, 4), (2, 4), (2, 10), (2, 10), (2, 30)]);
         let servers = Ensemble::builder()
             .members(members)
@@ -104,6 +129,7 @@ impl World {
             read_only,
             containers,
             acts: Shared::default(),
+            hand_overs: None,
             is_healed: Box::leak(Box::default()),
         }
     }
@@ -125,7 +151,7 @@ impl World {
             "a client: {in_flight} in flight, when full {when_full:?}, when disconnected \
              {when_disconnected:?}, calls {call_timeout:?}, merges {merges}, read-only {read_only}"
         );
-        let options = Client::builder(&self.zk.connect_string())
+        let mut options = Client::builder(&self.zk.connect_string())
             .session_timeout(self.session_timeout)
             .call_timeout(call_timeout)
             .max_in_flight(in_flight)
@@ -133,6 +159,9 @@ impl World {
             .when_disconnected(when_disconnected)
             .merge_reads(merges)
             .read_only(read_only);
+        if let Some(hand_overs) = self.hand_overs {
+            options = options.monitor(TurnMonitor { world: self, hand_overs });
+        }
         let client = change(options).start().unwrap();
         if self.containers { client.with_container_parents() } else { client }
     }
@@ -157,13 +186,27 @@ impl World {
     /// `root`. When it returns, all faults have ended, and all ACLs are as they were.
     pub fn chaos(self, duration: Duration, faults: &[Fault], root: &str, actions: &[Action]) {
         let end = self.now() + duration;
+        // Other faults prevent many hand-overs, so half of these seeds have only turn faults.
+        let is_calm = self.has_turn_faults() && self.chance(0.5);
+        let faults = if is_calm { &[] } else { faults };
+        let actions = if is_calm { &[] } else { actions };
         thread::scope(|scope| {
             let operator = thread::Builder::new().name("operator".to_owned());
             operator.spawn_scoped(scope, || operator::run(self, root, actions, end)).unwrap();
+            if let Some(hand_overs) = self.hand_overs {
+                let thread = thread::Builder::new().name("turn-faults".to_owned());
+                let run = move || turn_faults::run(self, hand_overs, end);
+                thread.spawn_scoped(scope, run).unwrap();
+            }
             self.sim.chaos(duration, faults);
         });
         println!("the world is healed");
         self.is_healed.store(true, SeqCst);
+    }
+
+    /// Whether [`chaos`](Self::chaos) causes [`turn_faults`] too.
+    pub fn has_turn_faults(self) -> bool {
+        self.hand_overs.is_some()
     }
 
     /// Whether [`chaos`](Self::chaos) has returned.

@@ -43,7 +43,7 @@ pub struct Contest {
 impl Contest {
     pub fn new(sim: Sim) -> Self {
         let (hides_acl, is_busy) = (sim.chance(0.1), sim.chance(0.35));
-        Self { world: World::new(sim), sequencers: Shared::default(), hides_acl, is_busy }
+        Self { world: World::for_turns(sim), sequencers: Shared::default(), hides_acl, is_busy }
     }
 
     pub fn style(self) -> NameStyle {

@@ -8,6 +8,7 @@ use zookeeper_sim::Sim;
 
 use super::contest::{Contest, Handles, Turn};
 use super::holding::{Access, Record};
+use crate::counter::Increment;
 
 pub fn run(sim: Sim) {
     let contest = Contest::new(sim);
@@ -35,12 +36,15 @@ impl Handles for Mutexes {
         }
         let Some(guard) = acquire!(turn, lock) else { return };
         let guard = self.record.admit(guard, Access::Exclusive);
+        let mut increment = None;
         match world.random(0..=3) {
+            _ if world.has_turn_faults() => increment = Increment::begin(world, &guard),
             0 => turn.listen(&guard),
             1 => {}
             _ => turn.increment(&guard),
         }
         turn.keep(&guard);
+        increment.into_iter().for_each(Increment::commit);
         turn.finish(Arc::into_inner(guard), LockGuard::release);
     }
 

@@ -13,7 +13,9 @@ use zookeeper_blocking::{Client, Loss, Session};
 use zookeeper_sim::{Fault, Process, Sim};
 
 use super::terms::Terms;
-use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, timeout};
+use super::{
+    RECOVERY, acl_of, chaos_time, check_acls, ephemerals, lifetime, paced, require, timeout,
+};
 use crate::counter::{self, Increment};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
@@ -24,7 +26,7 @@ const PATH: &str = "/app/leader";
 type Settled = BTreeMap<Process, (Client, Option<Arc<Latch>>)>;
 
 pub fn run(sim: Sim) {
-    let world = World::new(sim);
+    let world = World::for_turns(sim);
     counter::create(&world.zk.client().unwrap(), PATH);
     let (terms, settled) = (Terms::new(world), Shared::<Settled>::default());
     let (count, latches) = (sim.random(2..=3), sim.choose(&[0.3, 0.7, 1.0]));
@@ -35,7 +37,7 @@ pub fn run(sim: Sim) {
         let election = election.identifier(number.to_string()).acl(acl_of(number));
         let mut kept = None;
         while kept.is_none() && !world.is_healed() {
-            world.nap(secs(10));
+            world.nap(paced(world, secs(10)));
             if sim.chance(latches) {
                 kept = run_latch(world, terms, &election);
             } else if sim.chance(0.2) {
@@ -51,7 +53,8 @@ pub fn run(sim: Sim) {
     });
     let (observed, is_fresh) = (Shared::default(), Shared::new(false));
     sim.process("observer", move || observe(world, style, observed, is_fresh));
-    world.chaos(CHAOS, Fault::USUAL, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Grow, Exhaust]);
+    let actions = [Acl, Delete, DeleteTree, CreateRoot, Grow, Exhaust];
+    world.chaos(chaos_time(world), Fault::USUAL, "/app", &actions);
 
     sim.eventually("each call ends", RECOVERY, || settled.lock().len() == count as usize);
     let settled = settled.lock().clone();
@@ -99,7 +102,7 @@ fn campaign(world: World, terms: Terms, election: &Election) {
     if world.chance(0.5) {
         leadership.wait_lost(lifetime(world));
     } else {
-        world.nap(secs(20));
+        world.nap(paced(world, secs(20)));
     }
     world.sometimes("a leadership is lost", !leadership.is_held());
     increment.into_iter().for_each(Increment::commit);
@@ -113,7 +116,7 @@ fn lead_until_cancelled(world: World, election: &Election) {
         let is_unasked = leadership.should_stop() && leadership.is_held();
         world.assert("an earlier cancel does not stop a leader", !is_unasked);
         thread::scope(|scope| {
-            scope.spawn(|| (world.nap(secs(10)), election.cancel()));
+            scope.spawn(|| (world.nap(paced(world, secs(10))), election.cancel()));
             world.assert("a cancel stops a leader", leadership.wait_stop(RECOVERY));
         });
         world.sometimes("a leader that is asked to stop still leads", leadership.is_held());

@@ -13,7 +13,7 @@ use zookeeper_blocking::testing::{Change, NodeInfo, Release};
 use zookeeper_blocking::{Applied, Client, Result};
 use zookeeper_sim::{Fault, Process, Sim};
 
-use super::{CHAOS, RECOVERY, require, timeout};
+use super::{RECOVERY, chaos_time, require, timeout};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -120,7 +120,7 @@ pub fn run(sim: Sim) {
         book.clients.push(client);
     });
     let faults = [Fault::USUAL, &[Fault::Expire]].concat();
-    world.chaos(CHAOS, &faults, "/app", &[Acl, Delete, DeleteTree, CreateRoot]);
+    world.chaos(chaos_time(world), &faults, "/app", &[Acl, Delete, DeleteTree, CreateRoot]);
 
     sim.eventually("each call ends", RECOVERY, || book.lock().clients.len() == count as usize);
     let book = std::mem::take(&mut *book.lock());

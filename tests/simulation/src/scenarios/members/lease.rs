@@ -11,28 +11,30 @@ use zookeeper_blocking::{Client, Error, RecipeError, Result};
 use zookeeper_sim::{Fault, Sim};
 
 use super::terms::Terms;
-use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, require, stay, timeout};
+use super::{RECOVERY, acl_of, chaos_time, check_acls, ephemerals, paced, require, stay, timeout};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
 const PATH: &str = "/app/lease";
 
 pub fn run(sim: Sim) {
-    let world = World::new(sim);
+    let world = World::for_turns(sim);
     let paths = match sim.choose(&[0, 0, 1, 2]) {
         0 => vec![PATH.to_owned()],
         slots => (0..slots).map(|slot| format!("{PATH}/{slot}")).collect(),
     };
     let slot = |path| Slot { record: format!("{path}/lease_holder"), terms: Terms::new(world) };
     let (is_multi, slots) = (paths[0] != PATH, &*Vec::from_iter(paths.iter().map(slot)).leak());
-    let count = sim.random(2..=3);
+    // A late release gets its turn right after the next holder only if no third process waits.
+    let count = if world.has_turn_faults() { slots.len() as u64 + 1 } else { sim.random(2..=3) };
+    let late_share = if world.has_turn_faults() { 0.8 } else { 0.1 };
     let served = Shared::new(0);
     let idle = Shared::default();
     world.processes(count, move |number| {
         let hours = sim.choose(&[-2, 0, 0, 2]);
         sim.current_process().unwrap().step_wall_clock(hours * 3_600_000);
         let client = world.client();
-        let duration = sim.duration(secs(1)..=secs(40));
+        let duration = sim.duration(secs(1)..=paced(world, secs(40)));
         let (name, acl) = (sim.choose(&[String::new(), number.to_string()]), acl_of(number));
         let acquire: Box<Acquire> = if is_multi {
             let lease = MultiLease::new(&client, PATH, slots.len() as u32, duration).unwrap();
@@ -56,10 +58,10 @@ pub fn run(sim: Sim) {
             is_sure: false,
             releases_until: Instant::now(),
         };
-        let longest = sim.choose(&[secs(8), secs(20)]);
+        let longest = paced(world, sim.choose(&[secs(8), secs(20)]));
         while !world.is_healed() {
             holder.step(sim.choose(STEPS));
-            if sim.chance(0.1) {
+            if sim.chance(late_share) {
                 holder.release_late();
             }
             sim.sometimes(
@@ -77,7 +79,12 @@ pub fn run(sim: Sim) {
     // `Lease`: the holder measures the time with its own clock, whose rate must be right.
     let faults = Vec::from_iter(Fault::USUAL.iter().copied().filter(|it| *it != Fault::ClockRate));
     let faults = [&faults[..], &[Fault::Expire]].concat();
-    world.chaos(CHAOS, &faults, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Exhaust]);
+    world.chaos(
+        chaos_time(world),
+        &faults,
+        "/app",
+        &[Acl, Delete, DeleteTree, CreateRoot, Exhaust],
+    );
 
     sim.eventually("each process gets the lease", RECOVERY, || *served.lock() == count);
     sim.eventually("each ephemeral node belongs to a live handle", RECOVERY, || {

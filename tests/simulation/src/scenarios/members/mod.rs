@@ -23,20 +23,32 @@ pub const ALL: &[Scenario<'static>] = &[
     ("partitioner", &partitioner::run),
 ];
 
-const CHAOS: Duration = secs(60);
-
 /// The time to recover. A process may have to finish a call (60 s) and a nap (40 s). A dead session
 /// lasts 30 s, a recipe pauses up to 30 s after a refusal, and it reads again after 20 s. The
 /// remainder is for reconnects, and for processes that wait for each other.
 const RECOVERY: Duration = secs(600);
 
+/// Returns how long the faults last. With turn faults, the turns are short, so less time yields
+/// enough turns.
+fn chaos_time(world: World) -> Duration {
+    if world.has_turn_faults() { secs(30) } else { secs(60) }
+}
+
 fn timeout(world: World) -> Duration {
-    world.duration(millis(1)..=secs(60))
+    // A turn fault needs a caller that still waits for its turn.
+    let least = if world.has_turn_faults() { secs(1) } else { millis(1) };
+    world.duration(least..=secs(60))
+}
+
+/// Shortens a time for which a process holds or rests, if turn faults need many turns.
+fn paced(world: World, time: Duration) -> Duration {
+    if world.has_turn_faults() { time / 8 } else { time }
 }
 
 /// Returns a time up to 40 s. Half of them are long.
 fn lifetime(world: World) -> Duration {
-    world.choose(&[world.duration(millis(1)..=secs(40)), millis(world.random(0..=40_000))])
+    let times = [world.duration(millis(1)..=secs(40)), millis(world.random(0..=40_000))];
+    paced(world, world.choose(&times))
 }
 
 /// Keeps the caller's handles and its session alive until the end.

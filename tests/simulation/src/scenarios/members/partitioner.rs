@@ -11,7 +11,9 @@ use zookeeper_blocking::recipes::lock::Hold;
 use zookeeper_blocking::recipes::membership::{Partition, PartitionMember, PartitionState};
 use zookeeper_sim::{Fault, Process, Sim};
 
-use super::{CHAOS, RECOVERY, acl_of, check_acls, ephemerals, lifetime, require, stay, timeout};
+use super::{
+    RECOVERY, acl_of, chaos_time, check_acls, ephemerals, lifetime, paced, require, stay, timeout,
+};
 use crate::counter::{self, Increment};
 use crate::holders::Holders;
 use crate::operator::Action::*;
@@ -32,7 +34,7 @@ impl Deref for Item {
 type Shares = BTreeMap<Process, Option<Weak<Partition<usize>>>>;
 
 pub fn run(sim: Sim) {
-    let (world, shares) = (World::new(sim), Shared::<Shares>::default());
+    let (world, shares) = (World::for_turns(sim), Shared::<Shares>::default());
     let (count, items) = (sim.random(2..=3), sim.random(1..=3) as usize);
     let holders = &*Vec::from_iter((0..items).map(|_| Holders::new(world, 1))).leak();
     let admin = world.zk.client().unwrap();
@@ -44,7 +46,7 @@ pub fn run(sim: Sim) {
         let partitioner =
             Partitioner::new(&client, "/app", &process.to_string(), 0..items).unwrap();
         let settle = sim.choose(&[Duration::ZERO, millis(50), secs(1), secs(1), secs(25)]);
-        let partitioner = partitioner.settle(settle).acl(acl_of(number));
+        let partitioner = partitioner.settle(paced(world, settle)).acl(acl_of(number));
         while number == 0 || !world.is_healed() {
             if let Ok(member) = partitioner.join() {
                 work(world, &member, holders, shares);
@@ -57,7 +59,8 @@ pub fn run(sim: Sim) {
         shares.lock().insert(process, None);
         stay()
     });
-    world.chaos(CHAOS, Fault::USUAL, "/app", &[Acl, Delete, DeleteTree, CreateRoot, Exhaust]);
+    let actions = [Acl, Delete, DeleteTree, CreateRoot, Exhaust];
+    world.chaos(chaos_time(world), Fault::USUAL, "/app", &actions);
 
     let members = || {
         let shares = shares.lock().clone().into_iter();
@@ -98,7 +101,7 @@ fn work(
             _ => member.acquire_timeout(timeout(world)).map(Some),
         };
         let Ok(Some(partition)) = acquired else {
-            thread::sleep(world.duration(millis(100)..=secs(5)));
+            thread::sleep(world.duration(millis(100)..=paced(world, secs(5))));
             continue;
         };
         let partition = Arc::new(partition);
@@ -114,7 +117,12 @@ fn work(
             change = partition.wait_change(&PartitionState::Acquired, left);
         }
         world.sometimes("a partition is lost", change == Some(PartitionState::Failure));
-        world.nap(secs(3));
+        if world.has_turn_faults() {
+            // Meanwhile the next owner of an item begins to wait for it.
+            thread::sleep(millis(500));
+        } else {
+            world.nap(secs(3));
+        }
         increments.into_iter().for_each(Increment::commit);
         let is_back = change.is_some() && partition.state() == PartitionState::Acquired;
         world.assert("the state of a partition does not go back", !is_back);
