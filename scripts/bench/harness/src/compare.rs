@@ -189,13 +189,14 @@ struct Bench {
 
 impl Bench {
     /// Starts the servers of these cells, creates their nodes, and warms them up.
-    fn start(options: Options, cells: &[Cell], sink: Sink) -> Result<Self> {
+    fn start(options: Options, cells: &[Cell], mut sink: Sink) -> Result<Self> {
         let servers = Servers::start(&options.place, cells)?;
         let is_used = |size: &usize| *size == SIZES[0] || cells.iter().any(|c| c.size == *size);
         let sizes: Vec<usize> = SIZES.into_iter().filter(is_used).collect();
         let children = if is_used(&CHILDREN) { CHILDREN } else { 0 };
         let mut clients = HashMap::new();
         for (&name, server) in &servers.real {
+            sink.fact(&record::release_of(name), &server.release()?)?;
             zk_bench::ours::prepare(&server.address, &sizes, children)?;
             server.warm(&rows::warm_up(), 4.0 * options.seconds)?;
             server.pin(&options.place)?;

@@ -13,12 +13,17 @@ use crate::rows::Cell;
 pub const ROUNDS: &str = "rounds";
 pub const ROUND_LENGTH: &str = "length of a round";
 pub const MACHINE: &str = "machine";
-pub const SERVER: &str = "real server";
+pub const SERVER: &str = "servers";
 pub const COMMIT: &str = "commit";
 pub const OTHER_CPUS: &str = "CPUs that other work kept busy";
 pub const FAILURE: &str = "failed measurement";
 /// A reason against publishing the run.
 pub const OBJECTION: &str = "not published";
+
+/// Returns the name of the fact that has the ZooKeeper release of a server.
+pub fn release_of(server: &str) -> String {
+    format!("ZooKeeper of the server `{server}`")
+}
 
 /// The file, which is written during the run, so that an interrupted run keeps its figures.
 pub struct Sink {

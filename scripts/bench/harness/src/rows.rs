@@ -27,11 +27,15 @@ pub const NULL: &str = "null";
 pub const REAL: &str = "real";
 /// Syncs its log to the disk before each reply to a write.
 pub const FSYNC: &str = "fsync";
-/// [`REAL`] behind proxies that delay the replies.
+/// Like [`REAL`], but always the release of Debian's package.
+pub const DEBIAN: &str = "debian";
+/// Proxies that delay the replies.
 const NEAR: &str = "1ms";
 const FAR: &str = "10ms";
-/// The names of these proxies, and their delays in milliseconds.
-pub const DISTANCES: [(&str, u64); 2] = [(NEAR, 1), (FAR, 10)];
+const FAR_DEBIAN: &str = "10ms-debian";
+/// The names of these proxies, the servers behind them, and their delays in milliseconds.
+pub const DISTANCES: [(&str, &str, u64); 3] =
+    [(NEAR, REAL, 1), (FAR, REAL, 10), (FAR_DEBIAN, DEBIAN, 10)];
 /// Plain connections and TLS connections to one server.
 pub const PLAIN: &str = "tls-off";
 pub const TLS: &str = "tls-on";
@@ -49,7 +53,8 @@ const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
 const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
 const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
 const NEAR_READ: Cell = Cell { server: NEAR, ..SHARED_READ };
-const FAR_LOCK: Cell = Cell { server: FAR, ..LOCK };
+pub const FAR_LOCK: Cell = Cell { server: FAR, ..LOCK };
+const FAR_DEBIAN_LOCK: Cell = Cell { server: FAR_DEBIAN, ..LOCK };
 const POOL: Cell = cell(FAR, "pool-300", 32, 1_000);
 const LARGE_POOL: Cell = cell(FAR, "pool-1000", 100, 1_000);
 
@@ -69,7 +74,7 @@ pub const MAIN: [Cell; 11] = [
 ];
 
 /// The table of the slower servers.
-pub const SLOWER: [Cell; 11] = [
+pub const SLOWER: [Cell; 12] = [
     Cell { server: FSYNC, ..SHARED_WRITE },
     Cell { server: FSYNC, ..LOCK },
     Cell { server: FSYNC, ..POOL },
@@ -79,6 +84,7 @@ pub const SLOWER: [Cell; 11] = [
     Cell { server: NEAR, ..POOL },
     Cell { server: NEAR, ..LARGE_POOL },
     FAR_LOCK,
+    FAR_DEBIAN_LOCK,
     POOL,
     LARGE_POOL,
 ];
@@ -126,6 +132,7 @@ pub fn all() -> Vec<Cell> {
     let real = [REAL, FSYNC, NEAR, FAR];
     add(&real, "lock", &[(1, 0), (64, 0), (500, 0)]);
     add(&real, "lock-sessions", &[(8, 0)]);
+    add(&[FAR_DEBIAN], LOCK.work, &[(LOCK.n, LOCK.size)]);
     add(&real, "add", &[(1, 0), (64, 0)]);
     add(&real, "take", &[(1, 2_000), (1, 20_000), (1, 200_000), (16, 2_000), (16, 20_000)]);
     add(&real, "hold", &[(1, 2_000), (1, 20_000), (16, 2_000), (16, 20_000)]);
@@ -166,7 +173,7 @@ pub fn warm_up() -> [Cell; 5] {
 
 /// Returns the delay of the proxy with this name, in milliseconds.
 pub fn delay_ms(server: &str) -> Option<u64> {
-    DISTANCES.into_iter().find(|(name, _)| *name == server).map(|(_, delay)| delay)
+    DISTANCES.into_iter().find(|(name, ..)| *name == server).map(|(.., delay)| delay)
 }
 
 const fn cell(server: &'static str, work: &'static str, n: usize, size: usize) -> Cell {
@@ -261,6 +268,9 @@ impl Cell {
             _ => return self.to_string(),
         };
         match delay_ms(self.server) {
+            Some(delay) if self.server == FAR_DEBIAN => {
+                format!("{delay} ms away, Debian's server: {work}")
+            }
             Some(delay) => format!("{delay} ms away: {work}"),
             None if self.server == FSYNC => format!("fsync: {work}"),
             None => work,

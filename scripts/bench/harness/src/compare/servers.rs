@@ -14,7 +14,7 @@ use zk_bench::proxy::Proxy;
 
 use super::driver::Driver;
 use crate::place::Place;
-use crate::rows::{Cell, DISTANCES, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS, delay_ms};
+use crate::rows::{Cell, DEBIAN, DISTANCES, FSYNC, GROWTH, NULL, PLAIN, REAL, TLS};
 
 pub(super) struct Servers {
     pub(super) null: Driver,
@@ -32,14 +32,14 @@ impl Servers {
         let mut null = Driver::spawn(place.command(&[exe, "null-server".to_owned()]))?;
         let null_address = null.line(Duration::from_secs(5)).map_err(|_| "no null server")?;
         let mut real = BTreeMap::new();
-        for name in [REAL, FSYNC, TLS] {
+        for name in [REAL, FSYNC, TLS, DEBIAN] {
             if cells.iter().any(|cell| host(cell.server) == name) {
                 real.insert(name, Real::start(name)?);
             }
         }
         let mut far = BTreeMap::new();
-        if let Some(real) = real.get(REAL) {
-            for (name, delay_ms) in DISTANCES {
+        for (name, host, delay_ms) in DISTANCES {
+            if let Some(real) = real.get(host) {
                 far.insert(name, Proxy::start(&real.address, Duration::from_millis(delay_ms))?);
             }
         }
@@ -64,9 +64,8 @@ impl Servers {
 pub(super) fn host(server: &'static str) -> &'static str {
     match server {
         GROWTH => REAL,
-        _ if delay_ms(server).is_some() => REAL,
         PLAIN => TLS,
-        _ => server,
+        _ => DISTANCES.into_iter().find(|(name, ..)| *name == server).map_or(server, |it| it.1),
     }
 }
 
@@ -99,7 +98,7 @@ impl Real {
             .args((kind != FSYNC).then_some("-Dzookeeper.forceSync=no"))
             // A snapshot during a cell would count as part of it.
             .arg("-Dzookeeper.snapCount=100000000")
-            .args(["-cp", &class_path()?])
+            .args(["-cp", &class_path(kind)?])
             .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
             .arg(&config)
             .stdin(Stdio::null())
@@ -125,6 +124,13 @@ impl Real {
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
         Ok(answer)
+    }
+
+    /// Returns the release that the server reports, such as "3.9.5".
+    pub(super) fn release(&self) -> Result<String> {
+        let answer = self.say("srvr")?;
+        let version = answer.lines().find_map(|line| line.strip_prefix("Zookeeper version: "));
+        Ok(version.and_then(|it| it.split(['-', ',']).next()).ok_or("no version")?.to_owned())
     }
 
     /// Returns the number of watches on the server.
@@ -184,8 +190,9 @@ fn secure(certificates: &Path) -> Result<String> {
 }
 
 /// Debian's jars, or those of an unpacked release at ZOOKEEPER_HOME.
-fn class_path() -> Result<String> {
-    let Some(home) = std::env::var_os("ZOOKEEPER_HOME") else {
+fn class_path(kind: &str) -> Result<String> {
+    let home = if kind == DEBIAN { None } else { std::env::var_os("ZOOKEEPER_HOME") };
+    let Some(home) = home else {
         // The manifest of the first one names all others, except these.
         let jars = ["zookeeper", "slf4j-simple", "netty-codec", "netty-resolver"];
         let jars = jars.iter().chain(&["netty-transport-native-unix-common"]);

@@ -4,12 +4,13 @@ use super::comparison::{VERDICT_RULE, best, figure, missing, standing};
 use super::{rounded, table};
 use crate::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
 use crate::record::{self, Run, Spread};
-use crate::rows::{CONNECT, Cell, IDLE_CACHE, MAIN, README, SLOWER};
+use crate::rows::{CONNECT, Cell, DEBIAN, FAR_LOCK, IDLE_CACHE, MAIN, README, REAL, SLOWER};
 
 pub(super) fn results(run: &Run) -> String {
     let main = rates(run, &MAIN);
     let slower = rates(run, &SLOWER);
     let setting = setting(run);
+    let debian = release(run, DEBIAN);
     let commit = run.fact(record::COMMIT).unwrap_or("?");
     let calls: Vec<Cell> = MAIN.into_iter().filter(|cell| cell.work.starts_with("sync-")).collect();
     let cpu = by_library(run, &MAIN, "cpu_us_per_call", median);
@@ -49,6 +50,9 @@ Operations per second, if the server syncs its log before it replies, as in prod
 delays each reply. Each worker has a session of its own, and holds an item of a locking queue for the
 time of a job. So 32 workers can do at most 107 jobs per second, and 100 workers 100.
 
+A lock passes between separate clients in one round trip only from ZooKeeper 3.9 on. The row of Debian's
+server, which is {debian}, shows the lock before that.
+
 {slower}
 ## An idle cache
 
@@ -85,7 +89,8 @@ pub(super) fn readme(run: &Run) -> String {
         let rate = |libraries: &[Library]| {
             best(run, cell, libraries).map_or_else(|| missing(cell, libraries), median)
         };
-        let name = cell.name();
+        let note = if *cell == FAR_LOCK { " (needs ZooKeeper 3.9)" } else { "" };
+        let name = cell.name() + note;
         vec![name, rate(&[OURS]), rate(OTHER_RUST), rate(OTHER_LANGUAGES), standing(run, cell)]
     };
     let head = ["per second", OURS.name, "best other Rust client", "best C/Java/Python", STANDING];
@@ -97,9 +102,7 @@ const STANDING: &str = "versus best";
 /// Returns the sentence with the rounds, the machine and the server.
 fn setting(run: &Run) -> String {
     let fact = |name| run.fact(name).unwrap_or("?");
-    // Debian's package and its version, such as "libzookeeper-java 3.8.0-11".
-    let package = fact(record::SERVER).split_whitespace().nth(1).unwrap_or("?");
-    let version = package.split(['-', ',']).next().unwrap_or(package);
+    let version = release(run, REAL);
     format!(
         "Medians of {} rounds of {}; ratios are computed before rounding. The client and one \
          ZooKeeper {version} (without fsync) share {}.",
@@ -107,6 +110,10 @@ fn setting(run: &Run) -> String {
         fact(record::ROUND_LENGTH),
         fact(record::MACHINE),
     )
+}
+
+fn release<'a>(run: &'a Run, server: &str) -> &'a str {
+    run.fact(&record::release_of(server)).unwrap_or("?")
 }
 
 fn rates(run: &Run, cells: &[Cell]) -> String {
