@@ -28,7 +28,6 @@ fn main() -> Result<()> {
     let servers = common::start();
     let other = Client::connect(&servers)?;
     other.ensure_path("/lock/state")?;
-
     // Keep the credentials of the first holder's session, to end it below.
     let session = Client::connect(&servers)?.detach()?;
     let zk = Client::builder(&servers).attach(session.clone()).connect()?;
@@ -60,7 +59,6 @@ fn main() -> Result<()> {
     let next = waiting.join().expect("no panic")?;
     println!("second: acquired the lock; its fence is larger: {}", next.fence() > guard.fence());
 
-    // Without a version, only the lost lock stops this write.
     let write = guard.transaction().set_data("/lock/state", "too late", Version::Any).commit();
     println!("first: next write refused: {}", matches!(write, Err(Error::SessionExpired { .. })));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
