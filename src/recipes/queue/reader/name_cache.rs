@@ -7,7 +7,9 @@
 //!
 //! The names of new items come from [`refresh`](super::refresh). Correctness never depends on the
 //! persistent watch. If the watch misses an item, for example because this client may not read it,
-//! the cache is not complete, and the queue is listed.
+//! the cache is not complete, and the queue is listed. With priorities or due times, the next call
+//! lists it. In the other kinds, the cache accepts no name behind a missed item, and the queue is
+//! listed when the known names are used up.
 
 use std::collections::{BTreeSet, HashSet};
 use std::{fmt, mem};
@@ -289,6 +291,12 @@ impl NameCache {
             }
             return;
         };
+        // The watch has missed a child. Without ranks, a search trusts the cached names until they
+        // are used up, so it would serve this item before the missed child.
+        if !kind.is_ranked() && entry.sequence > self.next_number {
+            self.watch = None;
+            return;
+        }
         let is_next = entry.sequence == self.next_number;
         // The event may be older than the listing, which then has the name already.
         if self.entries.insert(entry) && is_next {

@@ -11,6 +11,7 @@ mod holds;
 mod ids;
 mod layouts;
 mod locking_kinds;
+mod long;
 mod numbers;
 mod plain;
 mod stopping;
