@@ -38,8 +38,10 @@ enum RoundOutcome {
     All(ItemBatch),
     /// The batch has the first matching items, which may be none. The cache has further names.
     Prefix(ItemBatch),
-    /// The round was interrupted, or the cache has changed.
-    Repeat,
+    /// No item matches, but the round has skipped holds that may have been released.
+    RecheckHolds,
+    /// The connection was lost, or the server has refused a request temporarily.
+    Interrupted,
     NeedsListing,
 }
 
@@ -103,6 +105,8 @@ impl QueueReader<'_> {
         let mut stale_count =
             if self.cache_state == CacheState::Unverified { self.clear_old_holds() } else { 0 };
         let mut had_short_round = false;
+        // A query races nobody, and neither does a consumer that has found all items held.
+        let mut may_have_lost_race = filter == ItemFilter::Ready;
         loop {
             let started = Instant::now();
             let batch = match self.search_round(filter, max, stale_count)? {
@@ -111,7 +115,11 @@ impl QueueReader<'_> {
                 }
                 RoundOutcome::All(batch) => return Ok(SearchOutcome::Found(batch)),
                 RoundOutcome::Prefix(batch) => batch,
-                RoundOutcome::Repeat => continue,
+                RoundOutcome::RecheckHolds => {
+                    may_have_lost_race = false;
+                    continue;
+                }
+                RoundOutcome::Interrupted => continue,
                 RoundOutcome::NeedsListing => return Ok(SearchOutcome::NeedsListing),
             };
             // A second short round shows that other consumers take items at the same time. Then a
@@ -120,6 +128,10 @@ impl QueueReader<'_> {
             let min_len = if is_contended { 1 } else { max };
             if batch.nodes.len() >= min_len {
                 return Ok(SearchOutcome::Found(batch));
+            }
+            // Other clients can keep each round short for ever, whereas a listing answers at once.
+            if had_short_round && !may_have_lost_race {
+                return Ok(SearchOutcome::NeedsListing);
             }
             had_short_round = true;
 
@@ -176,7 +188,7 @@ impl QueueReader<'_> {
         match self.fetch_with_stat(filter, window)? {
             FetchWithStat::Items { batch, stat } => Ok(self.verify(filter, max, batch, stat)),
             FetchWithStat::CacheInvalid => Ok(RoundOutcome::NeedsListing),
-            FetchWithStat::Interrupted => Ok(RoundOutcome::Repeat),
+            FetchWithStat::Interrupted => Ok(RoundOutcome::Interrupted),
         }
     }
 
@@ -196,13 +208,16 @@ impl QueueReader<'_> {
         }
         self.cache_state = CacheState::Verified;
 
-        let has_more_names = self.keep_prefix(filter, &mut batch);
-        let found = batch.nodes.len();
-        if !has_more_names && found < max && !self.cache.is_complete(&stat) {
-            // The cached names are used up, but the queue has newer items.
-            let is_complete = self.try_complete_cache(&stat);
-            return if is_complete { RoundOutcome::Repeat } else { RoundOutcome::NeedsListing };
+        let mut has_more_names = self.keep_prefix(filter, &mut batch);
+        if !has_more_names && batch.nodes.len() < max && !self.cache.is_complete(&stat) {
+            // The cached names are used up, but the queue has newer items. Only those that match
+            // need another round. Otherwise steady puts could delay the call for ever.
+            if !self.try_complete_cache(&stat) {
+                return RoundOutcome::NeedsListing;
+            }
+            has_more_names = self.keep_prefix(filter, &mut batch);
         }
+        let found = batch.nodes.len();
 
         self.cache.note_verified(stat);
         if found > 0 && !matches!(filter, ItemFilter::Id(_)) {
@@ -212,10 +227,8 @@ impl QueueReader<'_> {
             return RoundOutcome::Prefix(batch);
         }
         if found == 0 && !was_unverified && self.holds.is_some() {
-            // The call has skipped every item that it has seen held, but one may have been
-            // released.
             self.cache_state = CacheState::Unverified;
-            return RoundOutcome::Repeat;
+            return RoundOutcome::RecheckHolds;
         }
         RoundOutcome::All(batch)
     }

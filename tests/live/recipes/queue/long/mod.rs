@@ -2,6 +2,7 @@
 //! locking. `backlogs.rs` tests what the cache costs.
 
 mod order;
+mod progress;
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
