@@ -69,8 +69,9 @@ impl QueueReader<'_> {
 
     /// Counts the items, and waits for a change if there are more than `max_count`.
     pub(super) fn count_or_wait(&mut self, stat: &Stat, max_count: usize) -> Result<RoomCheck> {
-        // One of these events may report an item that was taken after `stat`.
-        if self.apply_events() {
+        // One of these events may report an item that was taken after `stat`. But if the queue only
+        // looks full, steady events must not keep the call from the listing that shows its room.
+        if self.apply_events() && self.cache.has_more_than(max_count, stat) {
             return Ok(RoomCheck::ReadAgain);
         }
         let count = self.count_and_watch(stat)?;

@@ -183,6 +183,12 @@ impl NameCache {
         usize::try_from(stat.num_children).ok()
     }
 
+    /// Whether the queue surely had more than `max_count` items at the time of `stat`.
+    pub(crate) fn has_more_than(&self, max_count: usize, stat: &Stat) -> bool {
+        let children = usize::try_from(stat.num_children).unwrap_or(0);
+        self.is_complete(stat) && children.saturating_sub(self.foreign_child_count) > max_count
+    }
+
     /// Records that, as of `stat`, the cache had every name that the call needed.
     pub(crate) fn note_verified(&mut self, stat: Stat) {
         self.stat = stat;

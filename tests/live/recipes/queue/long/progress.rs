@@ -207,3 +207,26 @@ fn try_get_ends_while_all_items_are_held_and_get_consumed() {
         },
     );
 }
+
+/// A child that is not an item makes the queue look full.
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn put_finds_the_last_free_place_while_items_come_and_go() {
+    for_variants(
+        |_| true,
+        |setup| {
+            let new = setup.variant.item(1_000);
+            setup.put(0..119);
+            setup.rival_client.ensure_path(&format!("{ITEMS}/other")).expect("made");
+            setup.set_watch(new.clone());
+            let replacement = new.clone();
+            let replace = move |rival: &Handle| {
+                rival.take(1);
+                rival.put([replacement.clone()]);
+            };
+            let put = |own: &Handle| either!(own.clone(), queue => queue.max_items(121).put(new));
+            with_rival(setup, 1, MAX_REQUESTS, replace, put).expect("room");
+            assert_eq!(setup.rival.count(), 121);
+        },
+    );
+}
