@@ -311,6 +311,9 @@ impl Queue {
     /// Removes the items with this id, and returns how many there were. For queues of the kind
     /// [`Id`](QueueKind::Id). No consumer gets these items.
     ///
+    /// One round trip deletes about 300 items, the newest first. Each item that a consumer takes or
+    /// holds first costs up to three more.
+    ///
     /// # Errors
     /// See [`contains`](Self::contains). If [`applied`](crate::Error::applied) returns
     /// [`Unknown`](crate::Applied::Unknown), some may have been removed.

@@ -45,18 +45,16 @@ impl ItemStore {
             let mut reader = QueueReader::for_query(self, Consistency::Synced, call);
             let entries = reader.all_entries(ItemFilter::Id(&id))?;
             reader.finish();
-
-            let chunk_len = (self.max_batch_len(&entries, holds) / OPS_WITH_HOLD).max(1);
-            let mut removed = 0;
-            for chunk in entries.chunks(chunk_len) {
-                removed += self.remove_entries(chunk, holds, call)?;
-            }
-            Ok(removed)
+            self.remove_entries(&entries, holds, call)
         })
     }
 
-    /// Deletes these items in one transaction. Skips items that others take or hold meanwhile.
-    /// Returns how many it has deleted.
+    /// Deletes these items, except those that others take or hold first. Returns how many it has
+    /// deleted.
+    ///
+    /// One such item makes a whole transaction fail, and consumers take from the front. So this
+    /// works from the back, and splits a batch that has failed. Otherwise it would follow a steady
+    /// consumer through all the items, and delete none.
     fn remove_entries(
         &self,
         entries: &[QueueEntry],
@@ -64,26 +62,34 @@ impl ItemStore {
         call: &Call<'_>,
     ) -> Result<usize> {
         let client = &self.target.client;
+        let max_czxid = client.last_zxid();
         let removal = |entry: &QueueEntry| NodeRemoval {
             path: self.target.below(&entry.name),
-            max_czxid: client.last_zxid(),
+            max_czxid,
             version: Version::Any,
             remainder: None,
             hold_path: holds.map(|holds| holds.below(&entry.name)),
         };
-        let mut removals: Vec<_> = entries.iter().map(removal).collect();
-        while !removals.is_empty() {
-            let check = directory_write_if_exhausted(entries, &self.target, client, call)?;
+        let batch_len = (self.max_batch_len(entries, holds) / OPS_WITH_HOLD).max(1);
+        let mut batches: Vec<_> = entries.chunks(batch_len).collect();
+        let mut removed = 0;
+        while let Some(batch) = batches.pop() {
+            let removals: Vec<_> = batch.iter().map(removal).collect();
+            let check = directory_write_if_exhausted(batch, &self.target, client, call)?;
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
-                RemovalOutcome::Removed => break,
+                RemovalOutcome::Removed => removed += batch.len(),
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
                     call.set_awaited(Some(NO_OTHER_CONSUMERS));
-                    removals.remove(index);
+                    let front = batch.get(..index).unwrap_or_default();
+                    let behind = batch.get(index + 1..).unwrap_or_default();
+                    let (middle, back) = behind.split_at(behind.len() / 2);
+                    batches
+                        .extend([front, middle, back].into_iter().filter(|part| !part.is_empty()));
                 }
-                RemovalOutcome::NotApplied => {}
+                RemovalOutcome::NotApplied => batches.push(batch),
             }
         }
-        Ok(removals.len())
+        Ok(removed)
     }
 
     /// Returns the id as it appears in the names of nodes. Fails if this queue has no ids.

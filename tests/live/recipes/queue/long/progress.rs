@@ -192,6 +192,18 @@ fn contains_ends_soon_after_many_items_with_its_id_were_taken() {
 }
 
 #[test]
+fn remove_gets_ahead_of_a_consumer_that_takes_items_with_its_id() {
+    for_variants(has_ids, |setup| {
+        setup.put(0..400);
+        // Each item that the rival gets first costs a request.
+        let remove = |own: &Handle| either!(own, queue => queue.remove(ID));
+        let removed = under_takes(setup, 50, remove).expect("answered");
+        assert!(removed >= 350, "{removed} removed");
+        assert_eq!(setup.rival.count(), 0);
+    });
+}
+
+#[test]
 #[ignore = "takes long; use scripts/test"]
 fn try_get_ends_while_all_items_are_held_and_get_consumed() {
     for_variants(
