@@ -134,7 +134,9 @@
 //! |---|--:|--:|
 //! | `take`, `take_many`; `get`, `get_many` for up to 100 items | 2 | 3 |
 //! | the same, if other consumers have taken the first items since the handle's last call | 3 | 3 |
-//! | `count`, `first_due`, `contains` | 1 or 2 | 1 |
+//! | `count` | 1 or 2 | 1 |
+//! | `first_due`, `contains` | 1; up to 3 if the first items that they read are gone, or items are new | 1 |
+//! | `remove` | as `contains`, plus its deletes | 1, plus its deletes |
 //!
 //! * **Order.** It stays strict, because each call also asks the server whether anything was put
 //!   since the listing. Without the watch, a consumer finds the items that others have taken by
@@ -149,8 +151,8 @@
 //!   The threads of a pool share one copy. `contains` and `remove` search all names.
 //!
 //! The handle lists the queue again in the following cases. A call that learns this from its first
-//! round trip reads its items twice, and needs four round trips. It needs two more if it also sets
-//! the watch.
+//! round trip reads its items twice, and needs four round trips. Any call needs two more if it also
+//! sets the watch, and one more if it has to skip taken items among items of over 16 KiB.
 //!
 //! | case | what lists the queue |
 //! |---|---|
@@ -158,6 +160,7 @@
 //! | the servers have no persistent watches (before ZooKeeper 3.6) | possibly each wait, and each call after a put |
 //! | this client may not read an item, so the servers do not report it | the same; if the client may read the other items, a wait notices that item within 2 s |
 //! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
+//! | two reads in a row find the first items gone | that query, or that `get` if all other items are held |
 //! | the [numbers have run out](#when-the-numbers-run-out) | every call |
 //! | the queue's node has children that are not items | `count`, a put into a full queue, and possibly the next call after such a child was created |
 

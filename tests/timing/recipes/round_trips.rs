@@ -157,6 +157,35 @@ fn take_from_a_backlog_costs_two_round_trips_and_three_with_a_hold() {
 }
 
 #[test]
+fn query_of_a_backlog_costs_one_to_three_round_trips_and_two_more_for_the_watch() {
+    type Query = fn(&Queue);
+    let queries: [(QueueKind, Query, [usize; 5]); 3] = [
+        (QueueKind::Id, |it| _ = it.count().expect("answered"), [1, 1, 1, 4, 1]),
+        (QueueKind::Id, |it| _ = it.contains("id").expect("answered"), [1, 3, 3, 1, 2]),
+        (QueueKind::Delay, |it| _ = it.first_due().expect("answered"), [1, 2, 2, 4, 2]),
+    ];
+    for (kind, query, expected) in queries {
+        in_virtual_time(move |sim| {
+            let env = TestEnv::new(sim);
+            let (proxy, client) = far(&env);
+            let [own, other] =
+                [client, env.client()].map(|zk| Queue::new(&zk, "/q").expect("legal").kind(kind));
+            let item = Item::new("x");
+            let item = if kind == QueueKind::Id { item.id("id") } else { item };
+            other.put_many(vec![item.clone(); 1_000]).expect("put");
+            assert_eq!(trips(&proxy, || query(&own)), 1);
+            // Between two queries, the other client takes and puts so many items.
+            let costs = [(0, 0), (8, 0), (500, 0), (0, 1), (8, 1)].map(|(takes, puts)| {
+                other.take_many(takes).expect("there");
+                other.put_many(vec![item.clone(); puts]).expect("put");
+                trips(&proxy, || query(&own))
+            });
+            assert_eq!(costs, expected, "{kind:?}");
+        });
+    }
+}
+
+#[test]
 fn removal_of_three_items_costs_two_round_trips() {
     in_virtual_time(|sim| {
         let (proxy, client) = far(&TestEnv::new(sim));
