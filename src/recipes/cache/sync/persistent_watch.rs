@@ -280,9 +280,13 @@ impl ReadPlan {
         // reply removes a node, a later reply shows that node as new or as missing.
         let known = tree.nodes.look_up(node_replies.iter().map(|(path, _)| &**path));
         for ((path, reply), known) in node_replies.into_iter().zip(known) {
-            let Some((data, stat)) = reply else {
-                tree.remove_subtree(&path);
-                continue;
+            // A large parent is listed before its data is read, and may be skipped by now.
+            let (data, stat) = match reply {
+                Some(node) if !sync.is_below_skipped(&path) => node,
+                _ => {
+                    tree.remove_subtree(&path);
+                    continue;
+                }
             };
             if stat.num_children > 0 && !sync.is_at_max_depth(&path) {
                 self.small_parents.push(path.clone());

@@ -8,6 +8,7 @@ use zookeeper_blocking::{Acl, Client, CreateMode, Permissions, Version, op};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::TestEnv;
+use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op as ops;
 
@@ -80,4 +81,35 @@ fn glob_reports_a_node_again_once_it_may_be_read() {
     let news = glob.wait_timeout(news.zxid, patience()).expect("it is back");
     assert!(matches!(news.changes[..], [GlobChange::Created { .. }]), "{news:?}");
     assert_eq!(glob.try_wait(news.zxid).expect("running"), None);
+}
+
+/// A node of more than 1 KiB is listed before its data is read, and a smaller one afterwards.
+#[test]
+fn cache_leaves_out_all_below_a_node_that_becomes_unreadable_during_a_comparison() {
+    for (parent_len, child_len) in [(1_024, 1), (1_024, 1_025), (1_025, 1_025), (1_025, 1)] {
+        let env = TestEnv::new();
+        let (writer, proxy) = (env.client(), env.proxy());
+        let write = |path, data| writer.set_data(path, data, Version::Any).expect("there");
+        writer.ensure_path("/app/parent/child/grandchild").expect("made");
+        write("/app/parent", vec![1; parent_len]);
+        write("/app/parent/child", vec![1; child_len]);
+        // Without a budget, no later comparison corrects the result.
+        let client = env.through(&proxy).reread_budget(0).merge_reads(false).connect();
+        let cache = Cache::open(&client.expect("serves"), "/app").expect("read");
+
+        proxy.refuse();
+        proxy.cut();
+        write("/app/parent", vec![2; parent_len]);
+        let admin = writer.clone();
+        // The first read is the root's.
+        proxy.before(Way::ToServer, Pick::Op(ops::GET_DATA), 2, move || {
+            admin.set_acl("/app/parent", private(), Version::Any).expect("allowed");
+        });
+        proxy.accept();
+        proxy.wait_caught(1);
+        cache.wait_fresh(patience()).expect("compared");
+        for path in ["/app/parent", "/app/parent/child", "/app/parent/child/grandchild"] {
+            assert!(cache.get(path).is_none(), "{path}, with {parent_len} and {child_len} bytes");
+        }
+    }
 }
