@@ -158,3 +158,20 @@ fn edited_data_with_crlf_keeps_its_ending() {
         "#,
     );
 }
+
+/// `"$(cat FILE)"` drops only the LF of a final CRLF. An editor in DOS mode ends that line again.
+#[test]
+fn edited_data_that_ends_in_a_lone_cr_gets_no_further_cr() {
+    Terminal::new().shows(
+        r#"
+        $ printf 'a\r\nb\r' | zkctl set -c /a -; EDITOR='printf "\r\n" >>' zkctl edit /a
+        zkctl: /a: nothing was changed
+        $ EDITOR='printf "c\r\nb\r\r\n" >' zkctl edit /a; zkctl get /a | od -An -c
+           c  \r  \n   b  \r
+        $ printf 'a\r\nb\r\r' | zkctl set /a -; EDITOR='printf "\r\n" >>' zkctl edit /a
+        zkctl: /a: nothing was changed
+        $ EDITOR='echo >>' zkctl edit /a
+        zkctl: /a: nothing was changed
+        "#,
+    );
+}
