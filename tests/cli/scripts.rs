@@ -41,8 +41,14 @@ fn transaction_does_all_or_nothing() {
         set /a
         check /a
         $ printf 'set -v 1 /a 5\nrm /a/n-0000000000\ncreate /b/c\n' | zkctl txn
-        zkctl: line 3: /b/c: the parent does not exist (-p creates it)
+        zkctl: line 3: /b/c: the parent does not exist
         [3]
+        $ echo 'set /b 5' | zkctl txn
+        zkctl: line 1: /b: no such node
+        [3]
+        $ echo 'rm /a' | zkctl txn
+        zkctl: line 1: /a: the node has children
+        [5]
         $ zkctl get /a && zkctl ls /a
         4n-0000000000
         $ printf 'set -v 0 /a 5\n' | zkctl txn

@@ -226,6 +226,8 @@ fn client_message(error: &Error) -> String {
         return with_option_names(error.to_string());
     };
     let path = &at.path;
+    // A transaction has none of these options.
+    let advice = |text| if matches!(error, Error::Transaction { .. }) { "" } else { text };
     match code {
         Code::SessionClosedRequireSaslAuth => {
             "the server requires authentication: use --auth-file or $ZKCTL_AUTH, or addauth in the \
@@ -235,10 +237,10 @@ fn client_message(error: &Error) -> String {
         // The error is not about a node.
         _ if path.is_empty() => error.to_string(),
         Code::NoNode if at.op == "create" => {
-            format!("{path}: the parent does not exist (-p creates it)")
+            format!("{path}: the parent does not exist{}", advice(" (-p creates it)"))
         }
         Code::NoNode if at.op == "set_data" => {
-            format!("{path}: no such node (set -c creates it)")
+            format!("{path}: no such node{}", advice(" (set -c creates it)"))
         }
         // The root always exists, so the missing node is the chroot of the connect string.
         Code::NoNode if &**path == "/" => {
@@ -246,7 +248,9 @@ fn client_message(error: &Error) -> String {
         }
         Code::NoNode => format!("{path}: no such node"),
         Code::NodeExists => format!("{path}: the node exists already"),
-        Code::NotEmpty => format!("{path}: the node has children (rm -r deletes them too)"),
+        Code::NotEmpty => {
+            format!("{path}: the node has children{}", advice(" (rm -r deletes them too)"))
+        }
         Code::BadVersion => {
             format!("{path}: somebody else has changed the node: its version differs")
         }
