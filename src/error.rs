@@ -24,12 +24,17 @@ pub use recipe::RecipeError;
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The operation that failed, and its path.
+///
+/// The error's message may name something more telling, such as the recipe's call that has sent a
+/// transaction.
 #[derive(Clone, PartialEq, Eq)]
 pub struct At {
     /// The name of the method, or of the request that has failed in it: `set_data`.
     pub op: &'static str,
     /// The path as the caller wrote it. Empty if the operation has no path.
     pub path: Box<str>,
+    /// What the message names in place of `op` and `path`, whose values programs may rely on.
+    subject: Option<Box<Self>>,
     /// The server's error code, for the hint in `Debug`.
     code: Option<Code>,
     /// The handle's chroot, for the hints in the message.
@@ -49,6 +54,7 @@ impl At {
         Box::new(Self {
             op,
             path: path.into(),
+            subject: None,
             code: None,
             chroot: None,
             identities: None,
@@ -123,6 +129,9 @@ impl At {
 
 impl fmt::Display for At {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(subject) = &self.subject {
+            return write!(f, "{subject}");
+        }
         f.write_str(self.op)?;
         if !self.path.is_empty() {
             write!(f, " {}", path::escaped(&self.path))?;
@@ -597,6 +606,14 @@ impl Error {
             new.identities = at.identities.take();
             new.cause = at.cause.take();
             *at = new;
+        }
+        self
+    }
+
+    /// Replaces the operation and path in the message only.
+    pub(crate) fn with_subject(mut self, subject: Box<At>) -> Self {
+        if let Some(at) = self.at_mut() {
+            at.subject = Some(subject);
         }
         self
     }

@@ -324,10 +324,19 @@ impl<'a> Call<'a> {
         let error = pending::add_outage_cause(error, self.settings.client.shared());
         let error =
             if self.progress.has_applied.get() { error.mark_maybe_applied() } else { error };
+        if !self.retries_until_deadline() {
+            return error;
+        }
         // If the session or the client has ended, the error names the recipe's call, not the single
         // request.
-        let has_ended = error.is_terminal() || matches!(error, Error::SessionExpired { .. });
-        if has_ended && self.retries_until_deadline() { error.with_at(self.at()) } else { error }
+        if error.is_terminal() || matches!(error, Error::SessionExpired { .. }) {
+            return error.with_at(self.at());
+        }
+        // A transaction has no path, so its name alone does not say which recipe has failed.
+        if error.at().is_some_and(|at| at.path.is_empty()) && !self.settings.path.is_empty() {
+            return error.with_subject(self.at());
+        }
+        error
     }
 
     fn retries_until_deadline(&self) -> bool {

@@ -12,7 +12,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item};
+use zookeeper_blocking::recipes::{LockingQueue, Queue, queue::Item, queue::QueueKind};
 use zookeeper_blocking::{
     Acl, Applied, Client, Code, CreateMode, Error, RecipeError, Transaction, Version,
 };
@@ -135,6 +135,29 @@ fn lost_replies_to_puts_and_takes_are_reported_and_nothing_is_done_twice() {
     proxy.drop_reply_to(op::MULTI);
     assert_eq!(queue.take().expect_err("nobody can tell").applied(), Applied::Unknown);
     assert_eq!(queue.count().expect("answered"), 0, "taken once");
+}
+
+#[test]
+fn lost_reply_to_a_transaction_names_the_call_and_the_queue() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let queue = queue(&env.through(&proxy).connect().expect("serves")).kind(QueueKind::Id);
+    queue.put_many(["a", "b", "c", "d"].map(|id| Item::new("").id(id))).expect("put");
+    type Call = fn(&Queue) -> Result<(), Error>;
+    let calls: [(&str, Call); 4] = [
+        ("take", |queue| queue.take().map(drop)),
+        ("try_take", |queue| queue.try_take().map(drop)),
+        ("take_many", |queue| queue.take_many(1).map(drop)),
+        ("remove", |queue| queue.remove("d").map(drop)),
+    ];
+    for (name, call) in calls {
+        proxy.drop_reply_to(op::MULTI);
+        let error = call(&queue).expect_err("nobody can tell");
+        let message = format!("{name} /a/queue: connection lost after the request was sent");
+        assert_eq!(error.to_string(), message);
+        // Programs may match on these fields.
+        assert_eq!(error.at().map(|at| (at.op, &*at.path)), Some(("commit", "")));
+    }
 }
 
 #[test]
