@@ -8,7 +8,7 @@ use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::cancel::Cancel;
 use crate::deadline::Deadline;
-use crate::error::{Error, Result};
+use crate::error::{At, Error, Result};
 use crate::io::session_lease::Loss;
 use crate::recipes::common::held_node::HeldNode;
 use crate::recipes::lock::guard::Hold;
@@ -125,7 +125,9 @@ impl MultiLock {
 
     fn acquire_in_call(&self, call: &Call<'_>) -> Result<MultiLockGuard> {
         loop {
-            let holds = self.queues.iter().map(|queue| queue.acquire_in_call(call));
+            let holds = self.queues.iter().map(|queue| {
+                queue.acquire_in_call(call).map_err(|error| naming_lock(error, queue, call))
+            });
             let guard = MultiLockGuard { holds: holds.collect::<Result<_>>()? };
             // An earlier lock may have been lost during the wait for a later lock.
             if guard.is_held() {
@@ -153,6 +155,16 @@ impl MultiLock {
     fn path(&self) -> &str {
         self.queues.first().map_or("", LockQueue::path)
     }
+}
+
+/// The call is named after its first lock. Makes the message of such an error name the lock that
+/// has failed. The error of a single request names its own node.
+fn naming_lock(error: Error, queue: &LockQueue, call: &Call<'_>) -> Error {
+    let op = call.at().op;
+    if error.at().is_some_and(|at| at.op == op) {
+        return error.with_subject(At::new(op, queue.path()));
+    }
+    error
 }
 
 impl fmt::Debug for MultiLock {

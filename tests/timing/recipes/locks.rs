@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::lock::DelayedGuard;
-use zookeeper_blocking::recipes::{DelayedLock, Lock, Semaphore};
+use zookeeper_blocking::recipes::{DelayedLock, Lock, MultiLock, Semaphore};
 use zookeeper_blocking::{Client, CreateMode, Error, Version};
 
 use super::env::{
@@ -281,5 +281,24 @@ fn threads_pass_a_lock_on_without_a_listing() {
         let sent = proxy.counts().to_server.ops;
         assert!(sent[&op::GET_CHILDREN] < THREADS, "{sent:?}");
         assert!(sent[&op::MULTI] > THREADS / 4, "{sent:?}");
+    });
+}
+
+#[test]
+fn multi_lock_that_times_out_names_the_lock_that_it_has_waited_for() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (client, other) = (env.client(), env.client());
+        let paths = ["/a", "/b", "/c"];
+        let locks = paths.map(|path| Lock::new(&client, path).expect("legal"));
+        let all = locks.into_iter().fold(MultiLock::new(), MultiLock::lock);
+        for path in paths {
+            let _held = Lock::new(&other, path).expect("legal").acquire().expect("free");
+            let error = all.acquire_timeout(LIMIT).expect_err("one is held");
+            let message = format!("acquire_timeout {path}: timed out waiting for all of the locks");
+            assert_eq!(error.to_string(), message);
+            // Programs may match on this field.
+            assert_eq!(error.at().map(|at| &*at.path), Some("/a"));
+        }
     });
 }
