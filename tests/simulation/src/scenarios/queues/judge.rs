@@ -146,6 +146,7 @@ impl<'a> Judge<'a> {
     fn check_removals(&self) {
         let world = self.world;
         let (mut taken, mut removers) = (BTreeSet::new(), Vec::new());
+        let mut reported_count = 0;
         for (call, what) in &self.calls {
             match what {
                 What::Take { items, .. } if !self.setup.is_locking => {
@@ -154,11 +155,15 @@ impl<'a> Judge<'a> {
                     }
                     removers.extend((!call.is_done()).then_some(*call));
                 }
-                What::Remove { count, .. } if *count > 0 || !call.is_done() => removers.push(*call),
+                What::Remove { id, count } => {
+                    reported_count += count;
+                    removers.extend(self.transactions_of_remove(call, id, *count));
+                }
                 _ => {}
             }
         }
-        let mut removals = BTreeSet::new();
+        // The transaction of each item that has left the queue without reaching a consumer.
+        let mut removals = Vec::new();
         for node in
             self.items.iter().filter(|it| it.deleter == Actor::Recipe && !self.is_confused(it))
         {
@@ -180,8 +185,34 @@ impl<'a> Judge<'a> {
             let check = is_by_holder || is_excused;
             ensure!(world, "only its holder removes an item, and says so", check, "{node:x?}");
         }
-        let lost = unexplained(removals.into_iter().collect(), removers);
+        let is_counted = removals.len() <= reported_count
+            || removers.iter().any(|call| call.outcome == Outcome::Unknown);
+        ensure!(world, "each removed item is counted", is_counted, "{removals:x?}");
+        let lost = unexplained(BTreeSet::from_iter(removals).into_iter().collect(), removers);
         ensure!(world, "no item is lost", lost.is_none(), "see the transaction {lost:x?}");
+    }
+
+    /// Returns one call for each transaction that this `remove` may have sent.
+    fn transactions_of_remove(&self, call: &Call, id: &str, count: usize) -> Vec<Call> {
+        let confirmed = Call { outcome: Outcome::Done, ..*call };
+        let max_len = self.deletions_of_id(&confirmed, id).len();
+        match call.outcome {
+            Outcome::Done => vec![confirmed; max_len.min(count)],
+            Outcome::NotApplied => Vec::new(),
+            // Only its last transaction can arrive after its return.
+            Outcome::Unknown => [vec![confirmed; max_len], vec![*call]].concat(),
+        }
+    }
+
+    /// Returns the transactions that `call` may explain, and how many items with this id each has
+    /// deleted.
+    fn deletions_of_id(&self, call: &Call, id: &str) -> BTreeMap<i64, usize> {
+        let mut deletions = BTreeMap::new();
+        for node in self.items.iter().filter(|it| self.has_id(it, id) && call.explains(it.deleted))
+        {
+            *deletions.entry(node.deleted).or_insert(0) += 1;
+        }
+        deletions
     }
 
     fn check_take(&self, call: &Call, items: &[usize], clock: Option<SystemTime>) {
@@ -241,12 +272,12 @@ impl<'a> Judge<'a> {
 
     fn check_remove(&self, call: &Call, id: &str, count: usize) {
         let left = self.free_throughout(call, |node| self.has_id(node, id));
-        let mut removed = BTreeMap::new();
-        for node in self.items.iter().filter(|it| self.has_id(it, id) && call.explains(it.deleted))
-        {
-            *removed.entry(node.deleted).or_insert(0) += 1;
+        // `Queue::remove`: it may need several transactions.
+        let mut sums = BTreeSet::from([0]);
+        for len in self.deletions_of_id(call, id).values() {
+            sums.extend(sums.clone().into_iter().map(|sum| sum + len));
         }
-        let is_true = left.is_none() && (count == 0 || removed.values().any(|it| *it == count));
+        let is_true = left.is_none() && sums.contains(&count);
         ensure!(self.world, "a removal is as it says", is_true, "{count} by {call:x?}: {left:x?}");
     }
 
