@@ -41,6 +41,16 @@ pub fn is_within(path: &str, root: &str) -> bool {
     path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
+/// Starts a client of the operator. The checks recognise it by its session timeout.
+pub fn client(world: World) -> Client {
+    Client::builder(&world.zk.connect_string())
+        .session_timeout(secs(40))
+        .call_timeout(secs(2))
+        .auth("digest", format!("{USER}:{PASSWORD}"))
+        .start()
+        .unwrap()
+}
+
 /// Whether the operator has set this ACL.
 fn is_restricted(acl: &[Acl]) -> bool {
     acl.contains(&own_entry())
@@ -115,13 +125,7 @@ pub fn run(world: World, root: &str, allowed: &[Action], end: Duration) {
 
 impl Operator {
     fn client(&mut self) -> &Client {
-        let options = || {
-            Client::builder(&self.world.zk.connect_string())
-                .session_timeout(secs(40))
-                .call_timeout(secs(2))
-                .auth("digest", format!("{USER}:{PASSWORD}"))
-        };
-        self.client.get_or_insert_with(|| options().start().unwrap())
+        self.client.get_or_insert_with(|| client(self.world))
     }
 
     /// Gives back the permissions that are due. A restore may take them away again, and a write

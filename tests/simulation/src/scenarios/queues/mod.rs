@@ -4,6 +4,7 @@
 mod barriers;
 mod history;
 mod judge;
+mod turnover;
 mod user;
 
 use std::thread;
@@ -24,6 +25,9 @@ pub const ALL: &[Scenario<'static>] = &[
     ("long-queue", &|sim| {
         queue(sim, sim.chance(0.5), LONG + sim.random(1..=60) as usize, Users::Mixed)
     }),
+    ("steady-queue", &|sim| {
+        queue(sim, sim.chance(0.5), LONG + sim.random(15..=30) as usize, Users::Steady)
+    }),
     ("worker-pool", &|sim| queue(sim, true, sim.choose(&[20, 40, LONG + 40]), Users::Workers)),
     ("large-queue", &large_queue),
     ("barrier", &barriers::single),
@@ -37,6 +41,8 @@ enum Users {
     Mixed,
     /// Four to six processes each ask for one item at the same moment, again and again.
     Workers,
+    /// Two to four processes each replace the whole backlog; see [`turnover`].
+    Steady,
 }
 
 /// Returns how long the chaos lasts, and the longest nap between two calls. So all seeds make about
@@ -60,8 +66,13 @@ fn count(world: World, path: &str) -> usize {
 fn queue(sim: Sim, is_locking: bool, backlog: usize, users: Users) {
     use QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
     let (world, (duration, pace)) = (World::new(sim), pace(sim));
-    let kind = sim.choose(&[Priority, Priority, CuratorPriority, Delay, Id, Simple]);
-    let limit = sim.chance(0.3).then(|| backlog + sim.random(1..=4) as usize);
+    let kind = match users {
+        // These kinds trust their cached names the longest.
+        Users::Steady if sim.chance(0.5) => sim.choose(&[Id, Simple]),
+        _ => sim.choose(&[Priority, Priority, CuratorPriority, Delay, Id, Simple]),
+    };
+    let is_bounded = users != Users::Steady && sim.chance(0.3);
+    let limit = is_bounded.then(|| backlog + sim.random(1..=4) as usize);
     let setup = Setup::new(world, kind, is_locking, limit, pace);
     if sim.chance(0.4) {
         prepare(setup, 0.7, backlog);
@@ -74,12 +85,16 @@ fn queue(sim: Sim, is_locking: bool, backlog: usize, users: Users) {
     let process_count = sim.random(2..=4) + if users == Users::Workers { 2 } else { 0 };
     let processes = world.processes(process_count, move |number| {
         let user = User::new(setup, number);
+        if users == Users::Steady {
+            thread::sleep(duration.mul_f64(sim.random(0..=100) as f64 / 100.0));
+            turnover::replace_backlog(setup, &user, backlog);
+        }
         while users == Users::Workers && !world.is_healed() {
             let period = pace.as_millis() as u64 / 2;
             thread::sleep(millis(period - sim.now().as_millis() as u64 % period));
             user.take_one();
         }
-        while !world.is_healed() {
+        while users == Users::Mixed && !world.is_healed() {
             for _ in 0..if backlog > 0 { sim.random(1..=4) } else { 1 } {
                 user.step();
             }
@@ -96,6 +111,9 @@ fn queue(sim: Sim, is_locking: bool, backlog: usize, users: Users) {
     }
     if sim.chance(0.5) {
         thread::spawn(move || overtake(world, pace.min(secs(2))));
+    }
+    if users == Users::Steady {
+        thread::spawn(move || turnover::reveal_hidden_nodes(world));
     }
     let actions = [Action::Acl, Action::Delete, Action::DeleteTree];
     world.chaos(duration, &faults, "/app", &actions);

@@ -10,7 +10,7 @@ use zookeeper_blocking::recipes::queue::{
     ConsumerBuilder, ConsumerError, ErrorMode, HeldItem, Item, QueueKind,
 };
 use zookeeper_blocking::recipes::{LockingQueue, Queue};
-use zookeeper_blocking::{Applied, Client, Result};
+use zookeeper_blocking::{Acl, Applied, Client, Result};
 use zookeeper_sim::Process;
 
 use super::history::{Calls, Outcome};
@@ -264,15 +264,38 @@ impl User {
         if is_awaited { self.put(1, None) } else { self.take(5, None) }
     }
 
+    /// Counts the items. Like each query, that may set the watch of a long queue.
+    pub fn count(&self) {
+        println!("counts {:?}", either!(self.handle(), queue => queue.count()));
+    }
+
+    /// Whether its client has a watch.
+    pub fn is_watching(&self) -> bool {
+        self.client.watch_count() > 0
+    }
+
+    /// Puts one item that has this ACL.
+    pub fn put_with_acl(&self, acl: Acl) {
+        let handle = match self.handle() {
+            Handle::Plain(queue) => Handle::Plain(queue.acl([acl])),
+            Handle::Locking(queue) => Handle::Locking(queue.acl([acl])),
+        };
+        self.put_through(handle, 1, None);
+    }
+
     /// Without a time to `wait`, this uses the `try_` methods. So does `take`.
     pub fn put(&self, count: usize, wait: Option<Duration>) {
+        self.put_through(self.handle(), count, wait);
+    }
+
+    fn put_through(&self, handle: Handle, count: usize, wait: Option<Duration>) {
         let Setup { world, calls, .. } = self.setup;
         let mut items: Vec<_> =
             world.atomically(|| (0..count).map(|_| self.setup.new_item()).collect());
         let first = number_in(&items[0].data);
         let call = calls.begin(What::Put { items: first..first + count, was_full: false });
         let (lists, length) = (self.lists(), super::count(*world, self.setup.directory));
-        let was_full = either!(self.handle(), queue => match (count, wait) {
+        let was_full = either!(handle, queue => match (count, wait) {
             (1, None) => queue.try_put(items.remove(0)).map(|name| name.is_none()),
             (1, Some(wait)) => queue.put_timeout(items.remove(0), wait).map(|_| false),
             (_, None) => queue.try_put_many(items).map(|names| names.is_none()),
@@ -287,7 +310,20 @@ impl User {
         calls.end(call, outcome, |it| *it = What::Put { items: first..first + count, was_full });
     }
 
+    /// Takes up to `most` items that are ready, and finishes them at once.
+    pub fn take_at_once(&self, most: usize) {
+        for item in self.take_or_hold(most, None) {
+            self.setup.check_alone(&item);
+            self.finish(item, How::Consume);
+        }
+    }
+
     fn take(&self, most: usize, wait: Option<Duration>) {
+        self.work(self.take_or_hold(most, wait));
+    }
+
+    /// Returns the items that it holds, which are none in a plain queue.
+    fn take_or_hold(&self, most: usize, wait: Option<Duration>) -> Vec<HeldItem> {
         let setup = self.setup;
         // `get_many` does not promise the first items.
         let clock = (most == 1 || !setup.is_locking).then(SystemTime::now);
@@ -313,6 +349,7 @@ impl User {
                     (_, Some(_)) => queue.take_many(most),
                 };
                 end(Outcome::of(&taken), taken.iter().flatten().collect());
+                Vec::new()
             }
             Handle::Locking(queue) => {
                 let held = match (most, wait) {
@@ -322,7 +359,7 @@ impl User {
                     (_, Some(_)) => queue.get_many(most),
                 };
                 end(Outcome::of(&held), held.iter().flatten().map(HeldItem::item).collect());
-                self.work(held.unwrap_or_default());
+                held.unwrap_or_default()
             }
         }
     }
@@ -374,15 +411,19 @@ impl User {
             if how == How::Release && world.chance(0.5) {
                 continue;
             }
-            let call = setup.begin_finish(&item, how);
-            let finished = match how {
-                How::Consume => item.consume(),
-                How::Requeue => item.requeue(),
-                How::Release => item.release(),
-            };
-            println!("{how:?}: {finished:?}");
-            setup.calls.end(call, Outcome::of(&finished), |_| {});
+            self.finish(item, how);
         }
+    }
+
+    fn finish(&self, item: HeldItem, how: How) {
+        let call = self.setup.begin_finish(&item, how);
+        let finished = match how {
+            How::Consume => item.consume(),
+            How::Requeue => item.requeue(),
+            How::Release => item.release(),
+        };
+        println!("{how:?}: {finished:?}");
+        self.setup.calls.end(call, Outcome::of(&finished), |_| {});
     }
 
     fn look_for(&self, id: &'static str) {
