@@ -36,9 +36,9 @@ use crate::recipes::queue::store::ItemStore;
 /// * An item is taken by at most one consumer.
 /// * [`put_many`](Self::put_many) and [`take_many`](Self::take_many) apply to all their items or to
 ///   none.
-/// * Nothing is put or taken twice. If the reply is lost, and the client cannot find out whether
-///   the call succeeded, [`Error::applied`](crate::Error::applied) returns
-///   [`Unknown`](crate::Applied::Unknown).
+/// * One call puts or takes nothing twice. If the reply is lost, and the client cannot find out
+///   whether the call succeeded, its [outcome is
+///   unknown](crate::guide::failure#an-outcome-is-unknown).
 ///
 /// # What it does not promise
 /// * That every item is processed. A taken item is lost if its consumer dies, and may be lost if
@@ -108,7 +108,9 @@ impl Queue {
     ///
     /// # Errors
     /// * If [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown), the
-    ///   item was put once or not at all.
+    ///   item was put once or not at all. A read cannot tell, because a consumer may have taken
+    ///   the item. Another `put` can double it; see [how to put it exactly
+    ///   once](crate::guide::failure#exactly-once).
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if a bounded queue still had no
     ///   room at the deadline, or if other producers
     ///   [won every race](crate::recipes#races-and-turns).
@@ -167,7 +169,9 @@ impl Queue {
     /// [consume](super::HeldItem::add_to_consume) of another item. The client of that transaction
     /// must have the same chroot as this handle.
     ///
-    /// This call takes one round trip, and creates the queue's node if it is missing.
+    /// This call takes one round trip, and creates the queue's node if it is missing. If the
+    /// transaction's outcome is unknown, repeating it can double the item, also under a lock. See
+    /// [how to put it exactly once](crate::guide::failure#exactly-once).
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

@@ -173,10 +173,9 @@ impl AtomicValue {
     /// default. If `change` returns `None`, the value is left as it is.
     ///
     /// # Errors
-    /// * [`Error::ConnectionLoss`],
-    ///   [`Error::Timeout`],
-    ///   [`Error::SessionExpired`]: see
-    ///   [`Error::applied`].
+    /// * [`Error::ConnectionLoss`], [`Error::Timeout`], [`Error::SessionExpired`]: the [outcome may
+    ///   be unknown](crate::guide::failure#an-outcome-is-unknown). Then another call can apply
+    ///   the change twice, or find that its condition is false because of this call.
     /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if others were faster every time.
     ///   Its [`applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown) if the
     ///   time ended during a write.

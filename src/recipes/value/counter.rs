@@ -37,12 +37,14 @@ use crate::recipes::value::atomic::{AtomicValue, Change};
 /// ```
 ///
 /// # What it promises
-/// No addition overwrites another one, and none is applied twice, except after a [late
+/// No addition overwrites another one, and no call adds twice, except after a [late
 /// write](crate::guide::ensemble_limits#late-writes). If the reply is lost, and the client cannot
 /// find out whether the addition was applied, the error's [`applied`](Error::applied) returns
 /// [`Unknown`](crate::Applied::Unknown).
 ///
 /// # What it does not promise
+/// * An exact count after an [unknown outcome](crate::guide::failure#an-outcome-is-unknown).
+///   Adding again can count twice, and giving up can lose the addition.
 /// * To be fast across processes: processes that add at the same time slow each other down. A
 ///   process that keeps losing [makes its rivals pause](crate::recipes#races-and-turns).
 /// * To count as part of a transaction. To count each item of a
@@ -193,7 +195,9 @@ impl<N: Number> Counter<N> {
     ///
     /// # Errors
     /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
-    ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made.
+    ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made, and a read cannot
+    ///   tell. For ids, add again and accept a gap. For an exact count, see [exactly
+    ///   once](crate::guide::failure#exactly-once).
     /// * [`RecipeError::Unreadable`] if the node does not hold such a number; it stays as it is.
     /// * [`RecipeError::Overflow`] if the sum does not fit an integer type; nothing was written. A
     ///   float overflows to infinity, without an error.

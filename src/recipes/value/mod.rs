@@ -26,6 +26,8 @@
 //! each other. It is applied once or not at all, except after a [late
 //! write](crate::guide::ensemble_limits#late-writes). If a lost connection leaves the outcome
 //! unknown, [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
+//! A read cannot tell more, and another call can apply the change twice; see [what to
+//! do](crate::guide::failure#an-outcome-is-unknown).
 //!
 //! # What they do not promise
 //! That all processes see the same value at the same moment: a server may lag a little behind the
