@@ -1,80 +1,78 @@
-//! The reply to a create is lost. Was the node created? Read it to find out.
+//! The reply to a put is lost, and a worker finishes the order. It is still put only once.
 //!
 //! Run it: `cargo run --features testing --example unknown_outcome [-- host:port]`
 
 mod common;
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::{io, sync::Arc, thread};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::thread;
 
-use zookeeper_blocking::{Applied, Client, Code, CreateMode, Result};
+use zookeeper_blocking::recipes::{Modeled, Queue, value::Codec};
+use zookeeper_blocking::{Client, Code, Error, Result, op};
 
-/// Creates `path` with unique data. Returns whether this client created it, or another one.
-fn create_once(zk: &Client, path: &str, mine: &[u8]) -> Result<bool> {
+/// Puts the job, unless the node at `path` shows that this `number` was put before.
+fn put_once(zk: &Client, path: &str, number: u64, job: op::Create<'_>) -> Result<()> {
+    let last = Modeled::<u64>::new(zk, path, Codec::text())?;
     loop {
-        match zk.create(path, mine, CreateMode::Persistent) {
-            Ok(_) => return Ok(true),
-            // Created by another client, or by an earlier attempt whose reply was lost.
-            Err(error) if error.code() == Some(Code::NodeExists) => {
-                println!("create again: {error}");
-                return Ok(zk.get_data(path)?.0 == mine);
-            }
-            // It is safe to try again: if the node was created, the case above handles it.
-            Err(error) if error.is_connection() => {
-                println!("{error}; applied: {:?}", error.applied());
-                if error.applied() == Applied::Unknown {
-                    // The client may have reconnected to a server that does not have the node yet.
-                    zk.sync(path)?;
-                    println!("the node exists: {}", zk.exists(path)?.is_some());
-                }
-            }
-            Err(error) => return Err(error),
+        let record = match last.find()? {
+            Some((last, _)) if last >= number => return Ok(()),
+            Some((_, stat)) => zk.transaction().set_data(path, number.to_string(), stat.version),
+            None => zk.transaction().create(path, number.to_string()),
+        };
+        match record.op(job.clone()).commit() {
+            // The read was stale, or an earlier attempt has arrived.
+            Err(Error::Transaction {
+                index: 0, code: Code::BadVersion | Code::NodeExists, ..
+            }) => {}
+            done => return done.map(drop),
         }
     }
 }
 
-fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
+fn main() -> Result<(), Box<dyn std::error::Error>> {
     let servers = common::start();
     let (hosts, chroot) = servers.split_at(servers.find('/').unwrap_or(servers.len()));
-    let cut = Arc::new(AtomicBool::new(false));
-    let proxy = proxy(hosts.split(',').next().unwrap_or(hosts).to_owned(), cut.clone())?;
+    let proxy = proxy(hosts.split(',').next().unwrap_or(hosts).to_owned())?;
     let zk = Client::connect(&format!("{proxy}{chroot}"))?;
+    let orders = Queue::new(&zk, "/unknown_outcome/orders")?;
 
-    cut.store(true, SeqCst);
-    let mine = format!("job of session {:x}", zk.session_id());
-    println!("created by this client: {}", create_once(&zk, "/unknown_outcome", mine.as_bytes())?);
-    zk.delete("/unknown_outcome", 0)?;
+    // `guide::failure` has the conditions, and a loop that outlasts an outage.
+    while let Err(error) = put_once(&zk, "/unknown_outcome/last", 17, orders.put_op("order 17")?) {
+        println!("{error}; applied: {:?}", error.applied());
+        println!("a worker takes {}", String::from_utf8(orders.take()?.data)?);
+    }
+    println!("orders left after the second attempt: {}", orders.count()?);
+    zk.delete_recursive("/unknown_outcome")?;
     Ok(zk.close()?)
 }
 
-/// Forwards all bytes. Once `cut` is set, it closes the connection instead of the next reply.
-fn proxy(server: String, cut: Arc<AtomicBool>) -> io::Result<String> {
+/// Forwards all bytes, but closes the connection in place of the reply to the first order.
+fn proxy(server: String) -> io::Result<String> {
+    static ORDERS: AtomicUsize = AtomicUsize::new(0);
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?.to_string();
+    let is_order = |bytes: &[u8]| bytes.windows(8).any(|part| part == b"order 17");
     thread::spawn(move || -> io::Result<()> {
-        for client in listener.incoming() {
-            let (mut down, mut up, cut) = (client?, TcpStream::connect(&server)?, cut.clone());
-            let (mut requests, mut onward) = (down.try_clone()?, up.try_clone()?);
-            thread::spawn(move || io::copy(&mut requests, &mut onward));
-            thread::spawn(move || -> io::Result<()> {
-                let mut bytes = [0; 4096];
-                loop {
-                    let n = up.read(&mut bytes)?;
-                    if n == 0 || cut.swap(false, SeqCst) {
-                        return down.shutdown(Shutdown::Both);
-                    }
-                    down.write_all(&bytes[..n])?;
+        loop {
+            let ((mut near, _), mut far) = (listener.accept()?, TcpStream::connect(&server)?);
+            let (mut replies, mut back) = (far.try_clone()?, near.try_clone()?);
+            let copying = thread::spawn(move || io::copy(&mut replies, &mut back));
+            let mut bytes = [0; 4096];
+            while let Ok(len @ 1..) = near.read(&mut bytes) {
+                if is_order(&bytes[..len]) && ORDERS.fetch_add(1, SeqCst) == 0 {
+                    near.shutdown(Shutdown::Both)?;
                 }
-            });
+                far.write_all(&bytes[..len])?;
+            }
+            // It ends at the lost reply, so the order is applied before the client reconnects.
+            let _ = copying.join();
         }
-        Ok(())
     });
     Ok(address)
 }
 // Output:
-// create /unknown_outcome: connection lost after the request was sent; applied: Unknown
-// the node exists: true
-// create again: create /unknown_outcome: node exists
-// created by this client: true
+// commit: connection lost after the request was sent; applied: Unknown
+// a worker takes order 17
+// orders left after the second attempt: 0
