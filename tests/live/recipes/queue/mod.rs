@@ -6,6 +6,7 @@ mod bounds;
 mod consumers;
 mod delays;
 mod directories;
+mod exactly_once;
 mod faults;
 mod holds;
 mod ids;
