@@ -47,7 +47,10 @@ Exit codes: 0 success; 1 the answer is no (exists, diff, lock -n ...); 2 wrong a
 3 no such node; 4 node exists; 5 node has children; 6 version differs; 7 not allowed;
 8 no connection; 9 session expired; 10 the server cannot do this; 11 quota exceeded;
 124 lock lost; 125 zkctl failed. In place of 3 to 11, these commands exit with 125: lock, elect,
-barrier enter, party join, service register, and queue take with a command.";
+barrier enter, party join, service register, and queue take with a command.
+
+After 8 or 9, a write may have been applied. Repeat only a command that may run twice. If the
+repeat exits with 3, 4 or 6, the cause may be the first run.";
 
 pub(crate) const SETTINGS: &str = "\
 A time is written as 500ms, 10s, 1h30m, 7d or 2w. A plain number is in seconds, but a whole number

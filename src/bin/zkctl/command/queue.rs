@@ -27,6 +27,10 @@ enum Action {
 }
 
 /// Put items into a queue: all or none
+///
+/// After the exit code 8 or 9, the items may have been put. A look at the queue cannot tell,
+/// because a consumer may have taken them. So a second run can double the items, and giving up can
+/// lose them.
 #[derive(Args, Debug)]
 struct Put {
     #[command(flatten)]
@@ -58,6 +62,10 @@ struct Put {
 /// Without a command, the item is written to stdout, byte by byte as it is. With one, it stays in
 /// the queue until the command has ended. If the command fails, the item goes behind the other
 /// items of its priority; if zkctl or its machine dies, to the place that it had.
+///
+/// Without a command, a failure can lose the item: after the exit code 8 or 9, it may be gone from
+/// the queue, whether it was printed or not. An item that was printed may also come again. To lose
+/// nothing, use a command. That command can run twice for one item.
 ///
 /// zkctl remembers nothing between runs. So an item that always fails holds up all items of later
 /// priorities, until it is taken without a command, or its command succeeds.
