@@ -342,6 +342,9 @@ pub struct Leadership(Hold);
 impl Leadership {
     /// Publishes `value` in place of the identifier, and notifies observers. One round trip.
     ///
+    /// It repeats a write that got no reply, and checks no version. So a [late
+    /// write](crate::guide::ensemble_limits#late-writes) can bring an earlier value back.
+    ///
     /// # Errors
     /// * [`RecipeError::NotHeld`] or [`Error::SessionExpired`](crate::Error::SessionExpired): the
     ///   leadership was lost.

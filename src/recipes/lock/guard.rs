@@ -138,10 +138,9 @@ impl Hold {
     /// replies any more: three quarters of the session timeout after the last write or
     /// [heartbeat](crate::ClientBuilder::sync_heartbeats) that the leading server confirmed. So the
     /// deadline is valid even if the client's server is cut off from the leading server. It does
-    /// not cover a deleted node, a [stalled
-    /// follower](crate::guide::ensemble_limits#a-stalled-follower), or the shutdown of a member of
-    /// [ClickHouse Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None` if the
-    /// lock is lost.
+    /// not cover the cases that [no recipe can rule
+    /// out](crate::recipes#what-no-recipe-can-promise), or the shutdown of a member of [ClickHouse
+    /// Keeper](crate::guide::compatibility#clickhouse-keeper). Returns `None` if the lock is lost.
     ///
     /// If the client's server is the leading server and is cut off, it can answer for one tick
     /// longer than its followers wait, so the deadline then holds only for a session timeout of at

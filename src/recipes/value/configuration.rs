@@ -37,9 +37,10 @@ use crate::recipes::watch::subscription::Subscription;
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
-/// To write the value, use a [`Modeled`](super::Modeled); a leader calls its
-/// [`put_fenced`](super::Modeled::put_fenced). A configuration keeps the client alive, and stops
-/// following the node when its last clone is dropped.
+/// To write the value, use a [`Modeled`](super::Modeled). A leader writes it in its guard's
+/// transaction, with a version, as the [fail-over flag](crate::guide::tasks::fail_over) shows. A
+/// configuration keeps the client alive, and stops following the node when its last clone is
+/// dropped.
 ///
 /// # What it promises
 /// * [`get`](Self::get) returns the last good value at once, without asking a server.

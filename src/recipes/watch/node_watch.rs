@@ -81,9 +81,13 @@ macro_rules! node_watch {
             /// the same for `quiet`. Use it to react once to many changes, for example while a
             /// fleet starts. This is Kazoo's `PatientChildrenWatch`.
             ///
-            /// Unless `quiet` is zero, a `sync` and a read confirm the quiet time, so an outage does
-            /// not count as quiet. The state must last through those two round trips too (three for
-            /// a missing node), and `timeout` must cover them.
+            /// Unless `quiet` is zero, a `sync` and a read confirm the quiet time, so an outage
+            /// cannot hide changes. The state must last through those two round trips too (three
+            /// for a missing node), and `timeout` must cover them.
+            ///
+            /// While the servers have no quorum, nobody can change anything, and that time counts
+            /// as quiet. So choose a `quiet` that is longer than an election, or check the result,
+            /// such as the number of workers.
             ///
             /// # Errors
             /// Those of [`recv`](Self::recv); also

@@ -31,7 +31,8 @@ use crate::shell::{self, ScriptKind};
 /// Unlike zkCli.sh, zkctl refuses an ACL that is malformed in part or has a password in place of
 /// its hash, and has no history for redo in a script. get ends the data with a newline, and ls
 /// prints [a, b]; all other output is that of zkctl. $CLIENT_JVMFLAGS is not read: name its files
-/// with --jaas and --client-configuration.
+/// with --jaas and --client-configuration. -waitforconnection waits for up to zkctl's --timeout,
+/// not for -timeout.
 ///
 /// A line has up to 128 MiB and 100,000 words.
 #[derive(Args, Debug)]

@@ -293,6 +293,9 @@ impl Semaphore {
     /// Stores a new maximum. If it is larger, waiting clients get leases at once. If it is smaller,
     /// nobody gets a lease until enough have been released. With 0, nobody gets a lease.
     ///
+    /// It repeats a write that got no reply, and checks no version. So a [late
+    /// write](crate::guide::ensemble_limits#late-writes) can bring an earlier maximum back.
+    ///
     /// # Errors
     /// [`Error::Invalid`] unless the handle [follows](Self::follow_max) the stored maximum or uses
     /// a [shared count](Self::shared_count), and for numbers above 2147483647.
