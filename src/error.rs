@@ -161,8 +161,8 @@ pub enum Applied {
     /// cannot be read. It was applied once or not at all. If the call consists of several requests,
     /// some of them may have been applied, or the call may continue in the background.
     ///
-    /// If other clients write too, neither a read nor a refused repeat shows whether it was
-    /// applied. See [what to do](crate::guide::failure#an-outcome-is-unknown).
+    /// Do not rely on a read or on a refused repeat to find out whether it was applied. See
+    /// [what to do](crate::guide::failure#an-outcome-is-unknown).
     Unknown,
 }
 

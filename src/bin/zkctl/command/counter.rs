@@ -9,7 +9,8 @@ use crate::style::Style;
 /// Update a shared counter, and print its value
 ///
 /// No addition overwrites another one. A node that does not exist counts as 0, and the first write
-/// creates it.
+/// creates it. After the exit code 8 or 9, the addition may have been made, so a second run can add
+/// twice.
 #[derive(Args, Debug)]
 pub(crate) struct Counter {
     /// The node with the number
