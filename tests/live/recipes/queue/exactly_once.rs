@@ -1,7 +1,7 @@
 //! The producer of `guide::failure`, under each fault that leaves the outcome of a put unknown.
 
 use zookeeper_blocking::recipes::queue::{Item, QueueKind};
-use zookeeper_blocking::recipes::{LockingQueue, Modeled, value::Codec};
+use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, value::Codec};
 use zookeeper_blocking::testing::{Ensemble, Lag};
 use zookeeper_blocking::{Applied, Client, Code, Error, Result, op};
 
@@ -160,4 +160,43 @@ fn stale_number_neither_doubles_a_job_nor_drops_one() {
         lagging.catch_up().expect("it runs");
         assert_eq!(work(&new), [1, 2, 3, 4]);
     }
+}
+
+/// Adds 1 to "/count", by the guide's steps for an exact counter.
+fn add_once(zk: &Client, number: u64) -> Result<()> {
+    let last = Modeled::<u64>::new(zk, LAST, Codec::text())?;
+    let counter = Modeled::<i64>::new(zk, "/count", Codec::text())?;
+    loop {
+        let record = match last.find()? {
+            Some((last, _)) if last >= number => return Ok(()),
+            Some((_, stat)) => zk.transaction().set_data(LAST, number.to_string(), stat.version),
+            None => zk.transaction().create(LAST, number.to_string()),
+        };
+        let (count, stat) = counter.get()?;
+        match record.set_data("/count", (count + 1).to_string(), stat.version).commit() {
+            Err(Error::Transaction { code: Code::BadVersion | Code::NodeExists, .. }) => {}
+            done => return done.map(drop),
+        }
+    }
+}
+
+/// A rival adds 10 after each lost attempt, and between the read and the write of the next.
+#[test]
+fn counter_is_exact_after_lost_requests_and_replies() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let zk = env.through(&proxy).connect().expect("serves");
+    let rival: Counter = Counter::new(&env.client(), "/count").expect("legal");
+    rival.initialize(0).expect("created");
+    for (number, lost) in (1..).zip([Way::ToServer, Way::ToClient, Way::ToServer]) {
+        proxy.once(lost, Pick::Op(MULTI), 1, Act::LoseAndCut);
+        assert_eq!(add_once(&zk, number).expect_err("no reply").applied(), Applied::Unknown);
+        rival.add(10).expect("added");
+        if lost == Way::ToServer {
+            let rival = rival.clone();
+            proxy.before(lost, Pick::Op(MULTI), 1, move || _ = rival.add(10).expect("added"));
+        }
+        add_once(&zk, number).expect("added");
+    }
+    assert_eq!(rival.add(0).expect("read").after, 53);
 }
