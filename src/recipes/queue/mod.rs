@@ -135,7 +135,7 @@
 //! | `take`, `take_many`; `get`, `get_many` for up to 100 items | 2 | 3 |
 //! | the same, if other consumers have taken the first items since the handle's last call | 3 | 3 |
 //! | `count` | 1 or 2 | 1 |
-//! | `first_due`, `contains` | 1; up to 3 if the first items that they read are gone, or items are new | 1 |
+//! | `first_due`, `contains` | 1 or 2; 3 if two reads find only items that are gone | 1 |
 //! | `remove` | as `contains`, plus its deletes | 1, plus its deletes |
 //!
 //! * **Order.** It stays strict, because each call also asks the server whether anything was put
@@ -161,6 +161,7 @@
 //! | this client may not read an item, so the servers do not report it | the same; if the client may read the other items, a wait notices that item within 2 s |
 //! | between two calls, other clients put and take more items than a sixteenth of the queue | the same |
 //! | two reads in a row find the first items gone | that query, or that `get` if all other items are held |
+//! | more than 24 items have the id, or the items have over 16 KiB | `remove` |
 //! | the [numbers have run out](#when-the-numbers-run-out) | every call |
 //! | the queue's node has children that are not items | `count`, a put into a full queue, and possibly the next call after such a child was created |
 

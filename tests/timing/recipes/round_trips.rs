@@ -157,11 +157,11 @@ fn take_from_a_backlog_costs_two_round_trips_and_three_with_a_hold() {
 }
 
 #[test]
-fn query_of_a_backlog_costs_one_to_three_round_trips_and_two_more_for_the_watch() {
+fn query_of_a_backlog_costs_one_or_two_round_trips_and_two_more_for_the_watch() {
     type Query = fn(&Queue);
     let queries: [(QueueKind, Query, [usize; 5]); 3] = [
         (QueueKind::Id, |it| _ = it.count().expect("answered"), [1, 1, 1, 4, 1]),
-        (QueueKind::Id, |it| _ = it.contains("id").expect("answered"), [1, 3, 3, 1, 2]),
+        (QueueKind::Id, |it| _ = it.contains("id").expect("answered"), [1, 2, 2, 1, 2]),
         (QueueKind::Delay, |it| _ = it.first_due().expect("answered"), [1, 2, 2, 4, 2]),
     ];
     for (kind, query, expected) in queries {

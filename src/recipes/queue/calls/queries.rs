@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use crate::client::call::Call;
 use crate::client::op::{self, Version};
 use crate::error::{Error, Result};
 use crate::recipes::common::clock;
@@ -44,8 +43,9 @@ impl ItemStore {
         self.target.run(self.target.deadline(), "remove", |call| {
             let mut reader = QueueReader::for_query(self, Consistency::Synced, call);
             let entries = reader.all_entries(ItemFilter::Id(&id))?;
+            let removed = self.remove_entries(&entries, holds, &mut reader)?;
             reader.finish();
-            self.remove_entries(&entries, holds, call)
+            Ok(removed)
         })
     }
 
@@ -59,9 +59,9 @@ impl ItemStore {
         &self,
         entries: &[QueueEntry],
         holds: Option<&Target>,
-        call: &Call<'_>,
+        reader: &mut QueueReader<'_>,
     ) -> Result<usize> {
-        let client = &self.target.client;
+        let QueueReader { client, call, .. } = *reader;
         let max_czxid = client.last_zxid();
         let removal = |entry: &QueueEntry| NodeRemoval {
             path: self.target.below(&entry.name),
@@ -77,7 +77,12 @@ impl ItemStore {
             let removals: Vec<_> = batch.iter().map(removal).collect();
             let check = directory_write_if_exhausted(batch, &self.target, client, call)?;
             match self.remove_nodes(&removals, holds, check.unwrap_or_default(), client, call)? {
-                RemovalOutcome::Removed => removed += batch.len(),
+                RemovalOutcome::Removed => {
+                    removed += batch.len();
+                    for entry in batch {
+                        reader.cache.entries.remove(entry);
+                    }
+                }
                 RemovalOutcome::Missing { index } | RemovalOutcome::Changed { index } => {
                     call.set_awaited(Some(NO_OTHER_CONSUMERS));
                     let front = batch.get(..index).unwrap_or_default();

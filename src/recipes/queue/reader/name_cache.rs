@@ -218,7 +218,7 @@ impl NameCache {
     }
 
     /// Estimates how many names are stale, from the number of children in the last stat.
-    fn stale_names(&self) -> usize {
+    pub(crate) fn stale_names(&self) -> usize {
         let unknown = children_ever_created(&self.stat).saturating_sub(self.next_number) as usize;
         let children = usize::try_from(self.stat.num_children).unwrap_or(0);
         (self.entries.len() + self.foreign_child_count + unknown).saturating_sub(children)

@@ -137,7 +137,7 @@ impl QueueReader<'_> {
 
             stale_count = match filter {
                 ItemFilter::Ready | ItemFilter::Any => self.cache.stale_at_front(),
-                ItemFilter::Id(_) => 0,
+                ItemFilter::Id(id) => self.stale_with_id(id),
             };
             if stale_count > self.max_single_reads() {
                 return Ok(SearchOutcome::NeedsListing);
@@ -153,6 +153,17 @@ impl QueueReader<'_> {
                 stale_count = 0;
             }
         }
+    }
+
+    /// Estimates how many of the first names with this id are stale. Consumers take from the front
+    /// of the queue, but a `remove` of another handle may have deleted all of them.
+    fn stale_with_id(&self, id: &str) -> usize {
+        let count = self.matching(ItemFilter::Id(id)).count();
+        if self.cache.contention.are_extra_reads_cheap(count) {
+            return count;
+        }
+        let front = self.cache.entries.iter().take(self.cache.stale_names());
+        front.filter(|entry| entry.id() == id).count()
     }
 
     /// Clears the holds that earlier calls have seen, and returns their number. Their items have

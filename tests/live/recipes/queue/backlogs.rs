@@ -330,3 +330,29 @@ fn ids_are_found_and_removed_without_a_list_each() {
     assert_eq!(own.count().expect("read"), 290);
     assert_eq!(lists(&proxy), 2);
 }
+
+#[test]
+fn contains_does_not_list_the_queue_after_some_items_with_its_id_have_gone() {
+    let env = TestEnv::new();
+    let (proxy, client) = counted(&env);
+    let [own, other] = [&client, &env.client()].map(|zk| queue(zk).kind(QueueKind::Id));
+    let items = |id: &str, count| vec![Item::new("x").id(id); count];
+    let turns = (0..400).flat_map(|_| [items("a", 1), items("b", 1)]).flatten();
+    let all = turns.chain(items("removed by another", 20)).chain(items("removed", 60));
+    other.put_many(all).expect("put");
+    assert_eq!(own.remove("removed").expect("answered"), 60);
+    assert_eq!(lists(&proxy), 1);
+
+    assert!(!own.contains("removed").expect("answered"));
+    assert_eq!(other.remove("removed by another").expect("answered"), 20);
+    assert!(!own.contains("removed by another").expect("answered"));
+    assert_eq!(lists(&proxy), 1);
+    for _ in 0..3 {
+        assert_eq!(other.take_many(80).expect("items").len(), 80);
+        proxy.reset_counts();
+        assert!(own.contains("a").expect("answered"));
+        // It reads the 40 names that are gone, and only a few items behind them.
+        assert!(proxy.counts().to_server.requests() < 65, "{:?}", proxy.counts());
+        assert_eq!(lists(&proxy), 0);
+    }
+}
