@@ -56,8 +56,10 @@ fn proxy(server: String) -> io::Result<String> {
     let is_order = |bytes: &[u8]| bytes.windows(8).any(|part| part == b"order 17");
     thread::spawn(move || -> io::Result<()> {
         loop {
-            let ((mut near, _), mut far) = (listener.accept()?, TcpStream::connect(&server)?);
-            let (mut replies, mut back) = (far.try_clone()?, near.try_clone()?);
+            let (mut near, _) = listener.accept()?;
+            let mut far = TcpStream::connect(&server)?;
+            let mut replies = far.try_clone()?;
+            let mut back = near.try_clone()?;
             let copying = thread::spawn(move || io::copy(&mut replies, &mut back));
             let mut bytes = [0; 4096];
             while let Ok(len @ 1..) = near.read(&mut bytes) {

@@ -88,7 +88,8 @@ fn glob_reports_a_node_again_once_it_may_be_read() {
 fn cache_leaves_out_all_below_a_node_that_becomes_unreadable_during_a_comparison() {
     for (parent_len, child_len) in [(1_024, 1), (1_024, 1_025), (1_025, 1_025), (1_025, 1)] {
         let env = TestEnv::new();
-        let (writer, proxy) = (env.client(), env.proxy());
+        let writer = env.client();
+        let proxy = env.proxy();
         let write = |path, data| writer.set_data(path, data, Version::Any).expect("there");
         writer.ensure_path("/app/parent/child/grandchild").expect("made");
         write("/app/parent", vec![1; parent_len]);

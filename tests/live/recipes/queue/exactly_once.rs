@@ -92,7 +92,8 @@ fn job_is_put_once_after_a_lost_request_or_reply_although_a_worker_is_faster() {
     for kind in [Priority, CuratorPriority, Delay, Id, Simple] {
         for lost in [Way::ToServer, Way::ToClient] {
             let env = TestEnv::new();
-            let (proxy, worker) = (env.proxy(), env.client());
+            let proxy = env.proxy();
+            let worker = env.client();
             let zk = env.through(&proxy).connect().expect("serves");
             for number in [1, 5] {
                 proxy.once(lost, Pick::Op(MULTI), 1, Act::LoseAndCut);
@@ -111,7 +112,8 @@ fn job_is_put_once_after_a_lost_request_or_reply_although_a_worker_is_faster() {
 fn job_is_put_once_if_the_session_expires_during_the_put() {
     for lost in [Way::ToServer, Way::ToClient] {
         let env = TestEnv::new();
-        let (proxy, worker) = (env.proxy(), env.client());
+        let proxy = env.proxy();
+        let worker = env.client();
         let (zk, session) = doomed(|| env.through(&proxy));
         produce(&zk, 1);
         proxy.refuse();

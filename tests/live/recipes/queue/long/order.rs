@@ -48,7 +48,8 @@ fn item_that_is_put_just_before_a_query_sets_the_watch_keeps_its_place() {
     for_variants(
         |_| true,
         |setup| {
-            let (rival, item) = (setup.rival.clone(), setup.variant.item(121));
+            let rival = setup.rival.clone();
+            let item = setup.variant.item(121);
             setup.put(0..120);
             assert_eq!(setup.own.take(1), [0]);
             setup
@@ -67,7 +68,8 @@ fn item_that_is_put_just_before_a_wait_sets_the_watch_keeps_its_place() {
     for_variants(
         |variant| variant.is_locking,
         |setup| {
-            let (rival, item) = (setup.rival.clone(), setup.variant.item(110));
+            let rival = setup.rival.clone();
+            let item = setup.variant.item(110);
             setup.put(0..110);
             let mut held = rival.locking().get_many(110).expect("items");
             let released = held.pop().expect("the last");

@@ -27,7 +27,8 @@ fn with_rival<T>(
     for nth in (period..=max_requests).step_by(period) {
         // A request that fires an earlier step does not count for the later steps.
         let nth = nth - (nth / period - 1);
-        let (step, rival) = (step.clone(), setup.rival.clone());
+        let step = step.clone();
+        let rival = setup.rival.clone();
         proxy.before(Way::ToServer, Pick::AnyOp, nth, move || {
             if let Some(step) = &mut *step.lock().expect("no panic") {
                 step(&rival);
@@ -112,7 +113,8 @@ fn batch_of_due_items_ends_while_later_items_are_put() {
             setup.own.take(1);
             setup.set_watch(later.clone());
             // A new item that is due makes the call read a second time.
-            let (mut steps, due) = (0, setup.variant.item(5));
+            let mut steps = 0;
+            let due = setup.variant.item(5);
             let step = move |rival: &Handle| {
                 steps += 1;
                 rival.put([if steps == 1 { due.clone() } else { later.clone() }]);
