@@ -25,6 +25,7 @@ mod retries;
 mod revocations;
 mod round_trips;
 mod silence;
+mod stale_names;
 mod subscriptions;
 mod values;
 mod waits;

@@ -1,0 +1,224 @@
+//! A consumer gets past names whose items are gone, in few round trips and without a backoff.
+
+use std::sync::mpsc::channel;
+use std::time::{Duration, Instant, SystemTime};
+
+use zookeeper_blocking::recipes::queue::{Item, QueueKind};
+use zookeeper_blocking::recipes::{LockingQueue, Queue};
+use zookeeper_blocking::{Client, op, path};
+use zookeeper_sim::Sim;
+
+use super::env::{HOUR, TestEnv, ms};
+use crate::in_virtual_time;
+use crate::support::proxy::{Proxy, Seen, Way};
+use crate::support::wire::op::GET_CHILDREN2;
+
+const ITEMS: &str = "/items";
+
+/// Much longer than the delays that a seed adds.
+const ROUND_TRIP: Duration = ms(1_000);
+
+/// With that round trip, a backoff lasts at least this long.
+const MIN_BACKOFF: Duration = ms(500);
+
+const KINDS: [QueueKind; 5] = {
+    use QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
+    [Priority, CuratorPriority, Delay, Id, Simple]
+};
+
+/// A queue, and a consumer whose requests pass the proxy.
+struct Setup {
+    kind: QueueKind,
+    is_locking: bool,
+    plain: Queue,
+    locking: LockingQueue,
+    admin: Client,
+    proxy: Proxy,
+    env: TestEnv,
+}
+
+/// What some calls have cost.
+#[derive(Debug, PartialEq)]
+struct Cost {
+    /// The round trips beyond the cost of a queue without stale names.
+    extra_round_trips: usize,
+    backoffs: usize,
+    listings: usize,
+}
+
+/// The first read, the listing, and the round trip in which a connection measures its first
+/// replies to many reads.
+const ONE_LISTING: Cost = Cost { extra_round_trips: 3, backoffs: 0, listings: 1 };
+
+fn plain(client: &Client, kind: QueueKind) -> Queue {
+    Queue::new(client, ITEMS).expect("legal").kind(kind)
+}
+
+fn locking(client: &Client, kind: QueueKind) -> LockingQueue {
+    LockingQueue::with_lock_path(client, ITEMS, "/holds", kind).expect("legal")
+}
+
+fn number(data: &[u8]) -> usize {
+    String::from_utf8_lossy(data).trim().parse().expect("a number")
+}
+
+fn delete(client: &Client, paths: &[String], is_gone: impl Fn(usize) -> bool) {
+    let gone = (0..paths.len()).filter(|number| is_gone(*number));
+    let results = client.write_many(gone.map(|number| op::Delete::new(&*paths[number])));
+    assert!(results.iter().all(Result::is_ok));
+}
+
+/// Returns a client whose replies take [`ROUND_TRIP`].
+fn far(env: &TestEnv) -> (Proxy, Client) {
+    let proxy = env.proxy();
+    proxy.delay(Way::ToClient, ROUND_TRIP);
+    let client = env.through(&proxy).session_timeout(HOUR).connect().expect("serves");
+    (proxy, client.with_timeout(HOUR))
+}
+
+#[track_caller]
+fn plain_and_locking(kind: QueueKind, test: impl Fn(&Setup) + Sync) {
+    for is_locking in [false, true] {
+        in_virtual_time(|sim| test(&Setup::new(sim, kind, is_locking)));
+    }
+}
+
+impl Setup {
+    fn new(sim: Sim, kind: QueueKind, is_locking: bool) -> Self {
+        sim.set_time_limit(10 * HOUR);
+        let env = TestEnv::new(sim);
+        let (proxy, client) = far(&env);
+        let plain = plain(&client, kind);
+        let locking = locking(&client, kind);
+        let admin = env.client().with_timeout(HOUR);
+        Self { kind, is_locking, plain, locking, admin, proxy, env }
+    }
+
+    /// Returns an item that is ready at once, and has at least `len` bytes.
+    fn item(&self, number: usize, len: usize) -> Item {
+        let item = Item::new(format!("{number:len$}"));
+        match self.kind {
+            QueueKind::Delay => item.due(SystemTime::UNIX_EPOCH + HOUR),
+            QueueKind::Id => item.id("job"),
+            _ => item,
+        }
+    }
+
+    /// Puts `count` items, and returns their paths.
+    fn put(&self, count: usize, item: impl Fn(usize) -> Item) -> Vec<String> {
+        let queue = plain(&self.admin, self.kind);
+        let items = Vec::from_iter((0..count).map(item));
+        let names = items.chunks(500).flat_map(|part| queue.put_many(part.to_vec()).expect("put"));
+        names.map(|name| format!("{ITEMS}/{}", path::name(&name))).collect()
+    }
+
+    /// Removes up to `max` items, and returns their numbers.
+    fn take(&self, max: usize) -> Vec<usize> {
+        if !self.is_locking {
+            let items = self.plain.take_many(max).expect("items");
+            return items.iter().map(|item| number(&item.data)).collect();
+        }
+        let held = self.locking.get_many(max).expect("items");
+        let numbers = held.iter().map(|held| number(held.data())).collect();
+        held.into_iter().for_each(|held| held.consume().expect("held"));
+        numbers
+    }
+
+    /// Takes the `expected` items one by one.
+    #[track_caller]
+    fn take_each(&self, expected: impl IntoIterator<Item = usize>) -> Cost {
+        self.proxy.reset_counts();
+        let expected = Vec::from_iter(expected);
+        for &number in &expected {
+            assert_eq!(self.take(1), [number]);
+        }
+        let seen = self.proxy.seen();
+        // The proxy sees a reply before it delays the reply.
+        let is_backoff = |frames: &&[Seen]| frames[1].at - frames[0].at > ROUND_TRIP + MIN_BACKOFF;
+        let counts = self.proxy.counts();
+        // A locking queue also lists its holds, and needs a round trip for each `consume`.
+        let lists_per_listing = if self.is_locking { 2 } else { 1 };
+        let usual_round_trips = if self.is_locking { 3 } else { 2 };
+        Cost {
+            extra_round_trips: counts.round_trips - usual_round_trips * expected.len(),
+            backoffs: seen.windows(2).filter(is_backoff).count(),
+            listings: counts.to_server.ops.get(&GET_CHILDREN2).unwrap_or(&0) / lists_per_listing,
+        }
+    }
+}
+
+/// `remove` works from the back, so the consumer sees the queue shrink behind its first item.
+#[test]
+fn consumer_goes_on_after_the_first_thousands_of_jobs_are_cancelled() {
+    plain_and_locking(QueueKind::Id, |it| {
+        it.put(8_000, |n| it.item(n, 0).id(if n < 5_000 { "gone" } else { "kept" }));
+        let (sender, jobs) = channel();
+        let report = move |data: &[u8]| sender.send((number(data), Instant::now()));
+        let _consumer = if it.is_locking {
+            it.locking.consumer(move |job| report(job.data())).start()
+        } else {
+            it.plain.consumer(move |job| report(&job.data)).start()
+        };
+        let next_job = || jobs.recv_timeout(HOUR).expect("a job");
+        let (_, mut last_time) = next_job();
+        let (_proxy, operator) = far(&it.env);
+        let removed = if it.is_locking {
+            locking(&operator, it.kind).remove("gone")
+        } else {
+            plain(&operator, it.kind).remove("gone")
+        };
+        assert!(removed.expect("answered") > 4_900);
+        for _ in 0..110 {
+            let (number, time) = next_job();
+            assert!(time - last_time < 12 * ROUND_TRIP, "{:?} for {number}", time - last_time);
+            last_time = time;
+        }
+    });
+}
+
+/// Returns the cost of the item behind a run of `len` stale names, which began behind the front.
+fn pass_run(it: &Setup, len: usize) -> Cost {
+    let paths = it.put(len + 200, |n| it.item(n, 0));
+    it.take_each([0]);
+    delete(&it.admin, &paths, |n| (2..2 + len).contains(&n));
+    it.take_each([1]);
+    it.take_each([2 + len])
+}
+
+#[test]
+fn very_many_stale_names_cost_one_listing() {
+    for kind in KINDS {
+        plain_and_locking(kind, |it| {
+            let cost = pass_run(it, 1_002);
+            assert_eq!(cost, ONE_LISTING);
+        });
+    }
+}
+
+#[test]
+fn job_of_a_dead_holder_does_not_hide_that_others_have_finished_thousands() {
+    in_virtual_time(|sim| {
+        let it = Setup::new(sim, QueueKind::Priority, true);
+        let paths = it.put(3_300, |n| it.item(n, 0));
+        let holder = it.env.client();
+        let _held = locking(&holder, it.kind).get().expect("there");
+        let long_job = it.locking.get().expect("there");
+        delete(&it.admin, &paths, |n| (2..3_002).contains(&n));
+        holder.close().expect("closed");
+        long_job.consume().expect("held");
+        let cost = it.take_each([0].into_iter().chain(3_002..3_031));
+        assert_eq!(cost, ONE_LISTING);
+    });
+}
+
+#[test]
+fn batches_are_full_although_only_one_item_of_fifty_is_kept() {
+    plain_and_locking(QueueKind::Simple, |it| {
+        let paths = it.put(15_050, |n| it.item(n, 0));
+        it.take_each([0]);
+        delete(&it.admin, &paths, |n| n % 50 != 0);
+        for first in [1, 101, 201] {
+            assert_eq!(it.take(100), Vec::from_iter((first..first + 100).map(|n| 50 * n)));
+        }
+    });
+}
