@@ -186,6 +186,14 @@ fn pass_run(it: &Setup, len: usize) -> Cost {
 }
 
 #[test]
+fn reads_double_through_a_run() {
+    plain_and_locking(QueueKind::Simple, |it| {
+        let cost = pass_run(it, 900);
+        assert!(cost.extra_round_trips <= 14 && cost.listings == 0, "{cost:?}");
+    });
+}
+
+#[test]
 fn very_many_stale_names_cost_one_listing() {
     for kind in KINDS {
         plain_and_locking(kind, |it| {
