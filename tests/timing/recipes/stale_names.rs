@@ -10,8 +10,8 @@ use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv, ms};
 use crate::in_virtual_time;
-use crate::support::proxy::{Proxy, Seen, Way};
-use crate::support::wire::op::GET_CHILDREN2;
+use crate::support::proxy::{Pick, Proxy, Seen, Way};
+use crate::support::wire::op::{ADD_WATCH, GET_CHILDREN2};
 
 const ITEMS: &str = "/items";
 
@@ -204,6 +204,28 @@ fn very_many_stale_names_cost_one_listing() {
 }
 
 #[test]
+fn short_round_without_a_rival_causes_no_backoff() {
+    for kind in KINDS {
+        plain_and_locking(kind, |it| {
+            let cost = pass_run(it, 1_000);
+            assert_eq!(cost, Cost { extra_round_trips: 7, backoffs: 0, listings: 0 });
+        });
+    }
+}
+
+#[test]
+fn short_runs_between_large_items_cost_few_round_trips() {
+    plain_and_locking(QueueKind::Id, |it| {
+        let paths = it.put(1_200, |n| it.item(n, if n % 20 == 0 { 17_000 } else { 0 }));
+        it.take_each([0]);
+        delete(&it.admin, &paths, |n| (2..1_000).contains(&n) && n % 20 != 0);
+        it.take_each([1]);
+        let cost = it.take_each((1..=50).map(|run| 20 * run));
+        assert!(cost.extra_round_trips <= 6 * 50 && cost.backoffs == 0, "{cost:?}");
+    });
+}
+
+#[test]
 fn job_of_a_dead_holder_does_not_hide_that_others_have_finished_thousands() {
     in_virtual_time(|sim| {
         let it = Setup::new(sim, QueueKind::Priority, true);
@@ -217,6 +239,27 @@ fn job_of_a_dead_holder_does_not_hide_that_others_have_finished_thousands() {
         let cost = it.take_each([0].into_iter().chain(3_002..3_031));
         assert_eq!(cost, ONE_LISTING);
     });
+}
+
+/// The watch has no events for these items, so their names stay in the cache.
+#[test]
+fn items_that_are_deleted_just_before_the_watch_do_not_delay_the_next() {
+    for (count, max_round_trips) in [(900, 12), (2_000, 8)] {
+        plain_and_locking(QueueKind::Delay, |it| {
+            // The first consumer of a queue would list it again anyway.
+            it.put(1, |n| it.item(n, 0));
+            it.take(1);
+            let due = SystemTime::now() + 100 * ROUND_TRIP;
+            let paths = it.put(count + 200, |n| it.item(n, 0).due(due));
+            let admin = it.admin.clone();
+            it.proxy.before(Way::ToServer, Pick::Op(ADD_WATCH), 1, move || {
+                delete(&admin, &paths, |n| n < count);
+            });
+            assert_eq!(it.take(1), [count]);
+            let delay = due.elapsed().expect("not early");
+            assert!(delay < max_round_trips * ROUND_TRIP, "{delay:?}");
+        });
+    }
 }
 
 #[test]
