@@ -6,12 +6,14 @@
 //! | how does the name cache learn of new items? | [`refresh`] |
 //! | how are items read, in one round trip? | [`fetch`] |
 //! | which items are the first? | [`search`] |
+//! | what follows a read that has found too few items? | [`short_round`] |
 
 mod contention;
 pub(crate) mod fetch;
 pub(crate) mod name_cache;
 mod refresh;
 pub(crate) mod search;
+mod short_round;
 
 use std::mem;
 
