@@ -33,8 +33,9 @@ pub enum RecipeError {
     /// 2^31 nodes were created under the recipe's node, so the sequence numbers of new nodes no
     /// longer show their order. The recipe could not re-create its node, because the node still has
     /// children or a permission is missing. Re-creating needs CREATE and DELETE on the node's
-    /// parent, and also ADMIN on the node if its ACL has `digest` entries. Delete the node while it
-    /// is not in use, and create it again with the same ACL.
+    /// parent, and also ADMIN on the node if its ACL has `digest` entries. Stop all users of the
+    /// node. Then move them to a new path, or re-create the node with the same ACL and [leave it
+    /// empty for a while](crate::guide::ensemble_limits#a-parent-that-is-created-again).
     #[error("the sequence numbers of the parent node are exhausted")]
     SequenceExhausted,
     /// The lock, lease or item is no longer held: it was released, or its session has expired.

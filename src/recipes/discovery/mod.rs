@@ -52,7 +52,8 @@
 //! | `<path>/<service>/<id>` | ephemeral, or persistent, as the [instance](ServiceKind) says | the record | Curator `ServiceDiscovery` |
 //!
 //! Curator creates `<path>` and `<service>` as containers. This crate creates them as persistent
-//! nodes by default; see [`with_container_parents`](crate::Client::with_container_parents).
+//! nodes by default, which avoids a [fault of some
+//! servers](crate::guide::ensemble_limits#a-parent-that-is-created-again).
 
 mod failures;
 mod instance;

@@ -37,6 +37,9 @@ use crate::recipes::lock::sequencer::Sequencer;
 ///   after a [restore](crate::recipes#after-a-restore-of-the-servers-data).
 /// * That it reports in time after [rare failures](crate::recipes#what-no-recipe-can-promise) of a
 ///   server or of this machine.
+/// * That there is no second holder if the lock's parent node was [deleted and created
+///   again](crate::guide::ensemble_limits#a-parent-that-is-created-again). The fence protects
+///   writes even then, but the transaction and the sequencer do not.
 ///
 /// # If the node is deleted
 /// An operator may delete the node to break the lock, or the servers may lose it in a restore. The
@@ -51,8 +54,8 @@ use crate::recipes::lock::sequencer::Sequencer;
 /// A waiter whose node is deleted queues again. But the waiter that is next in line may get a guard
 /// first, as if its node was deleted just after the hand-over. That can happen if one transaction
 /// deletes the holder's node and then the waiter's, as another client's recursive delete may, or if
-/// an ACL has just hidden the waiter's node. To break a lock, delete only the holder's node, or use
-/// [`delete_recursive`](crate::Client::delete_recursive), which deletes the waiters first.
+/// an ACL has just hidden the waiter's node. To break a lock, delete only the holder's node, and
+/// [keep its parent](crate::guide::ensemble_limits#a-parent-that-is-created-again).
 pub struct Hold {
     own_node: ProtectedNode,
     /// Detects the loss of the node. The node's czxid equals the fence, except after a downgrade.
@@ -200,7 +203,8 @@ impl Hold {
     /// 0, checks the holder's node. The servers decide this, so a former holder cannot write, even
     /// if it was paused or its clock is wrong. Give each write a version too, because that check
     /// does not stop the current holder's own [late
-    /// write](crate::guide::ensemble_limits#late-writes).
+    /// write](crate::guide::ensemble_limits#late-writes), or a second holder below a [re-created
+    /// parent](crate::guide::ensemble_limits#a-parent-that-is-created-again).
     ///
     /// If the lock was lost, the transaction fails, and [`Error::is_lost`](crate::Error::is_lost)
     /// returns true. The error is [`Error::Transaction`](crate::Error::Transaction) at index 0, or

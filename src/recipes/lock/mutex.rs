@@ -123,7 +123,9 @@ impl Lock {
     ///   re-create it. (Usually you do not notice: after all contenders with valid numbers have had
     ///   their turn, the client re-creates the node, as a persistent one with the same data and
     ///   ACL. The others queue again, this one time in no particular order. If you change the ACL
-    ///   at that moment, the new node may have the old one: a transaction cannot check an ACL.)
+    ///   at that moment, the new node may have the old one: a transaction cannot check an ACL.
+    ///   The limit for [a parent that is created
+    ///   again](crate::guide::ensemble_limits#a-parent-that-is-created-again) applies too.)
     /// * [`Code::NoAuth`](crate::Code::NoAuth) and other refusals, and
     ///   [`Error::Closed`](crate::Error::Closed).
     pub fn acquire(&self) -> Result<LockGuard> {

@@ -58,6 +58,8 @@ use crate::recipes::common::target::Target;
 ///   leader](crate::guide::ensemble_limits#a-leading-server-that-is-cut-off), or if it is the
 ///   leader and the holder has [just changed](crate::guide::ensemble_limits#a-sync-on-the-leader).
 ///   `transaction` is safe even then.
+/// * That `check` or `transaction` detects a second holder below a [re-created
+///   parent](crate::guide::ensemble_limits#a-parent-that-is-created-again). Comparing fences does.
 /// * To be a secret. Any client that can list the lock's nodes can create a sequencer. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and

@@ -72,13 +72,14 @@
 //!
 //! **To purge a queue, delete its items and keep its node.** If the node is deleted and created
 //! again, the names of the items repeat, and a consumer could remove a new item in place of an old
-//! item that it has read.
+//! item that it has read. Some servers can also [lose the new
+//! items](crate::guide::ensemble_limits#a-parent-that-is-created-again).
 //!
 //! So the node must not be a container. A queue creates its own node as a persistent node, even
 //! [with container parents](crate::Client::with_container_parents). But on such a handle,
 //! `ensure_path` creates a container, and so does any recipe below the queue's path, including
-//! another queue. If the node already is a container, stop the consumers, let the server remove the
-//! node, and create it as a persistent node.
+//! another queue. If the node already is a container, move the producers to a new path, and the
+//! consumers too once the old queue is empty.
 //!
 //! Consumers usually detect a new node: the first consumer writes the node once, with the same
 //! data, and all consumers check its version. In the following cases the check can fail. Then the
@@ -103,6 +104,8 @@
 //!   ACL.
 //! * If two consumers replace the node one after the other, the second replacement acts like a
 //!   [deletion](#deleting-a-queue-that-is-in-use) of the empty queue.
+//! * The limit for [a parent that is created
+//!   again](crate::guide::ensemble_limits#a-parent-that-is-created-again) applies.
 //!
 //! If the node is not replaced in time, all further items get the last number, or an overflowed
 //! number. These items are served in no particular order, and a put fails with

@@ -109,19 +109,19 @@ fn chroot_that_the_plain_handle_creates_first_is_private_and_persistent() -> Res
     let env = TestEnv::new();
     let outside = we(&env);
     let zk = outside.with_chroot("/shop")?.with_default_acl([Acl::creator_all()]);
-    zk.ensure_path("/")?;
+    zk.ensure_path("/locks/runs")?;
     let for_locks = zk.with_container_parents();
-    Lock::new(&for_locks, "/locks/orders/4711")?.acquire()?.release()?;
+    Lock::new(&for_locks, "/locks/runs/1")?.acquire()?.release()?;
 
     let await_deletion = |path: &str| {
         eventually(path, patience(), || outside.exists(path).expect("answered").is_none());
     };
-    await_deletion("/shop/locks");
-    // The server would delete an empty container at /shop before the second of these two levels.
+    await_deletion("/shop/locks/runs/1");
+    // The server would delete an empty container at runs before the second of these two levels.
     Lock::new(&outside.with_container_parents(), "/later/lock")?.acquire()?.release()?;
     await_deletion("/later");
 
-    assert_ours(&env, &["/shop"]);
+    assert_ours(&env, &["/shop", "/shop/locks/runs"]);
     zk.create("/settings", "", CreateMode::Persistent)?;
     assert_code(env.client().delete("/shop/settings", Version::Any), Code::NoAuth);
     Ok(())
