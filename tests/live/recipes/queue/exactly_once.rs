@@ -1,7 +1,7 @@
 //! The producer of `guide::failure`, under each fault that leaves the outcome of a put unknown.
 
 use zookeeper_blocking::recipes::queue::{Item, QueueKind};
-use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, value::Codec};
+use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue, Modeled, value::Codec};
 use zookeeper_blocking::testing::{Ensemble, Lag};
 use zookeeper_blocking::{Applied, Client, Code, Error, Result, op};
 
@@ -126,6 +126,35 @@ fn job_is_put_once_if_the_session_expires_during_the_put() {
         produce(&zk, 2);
         assert_ne!(zk.session_id(), session.id());
         assert_eq!([first, work(&worker)].concat(), [1, 2]);
+    }
+}
+
+/// The node belongs to the sequence of numbers. With its own node, a successor doubles the job.
+#[test]
+fn next_holder_of_a_lock_puts_the_job_once_only_with_the_same_node() {
+    for (lost, node, expected) in [
+        (Way::ToServer, LAST, &[1, 2, 3][..]),
+        (Way::ToClient, LAST, &[1, 2, 3]),
+        (Way::ToClient, "/own-last-job", &[1, 2, 2, 3]),
+    ] {
+        let env = TestEnv::new();
+        let proxy = env.proxy();
+        let lead = |zk| Lock::new(zk, "/scheduler").expect("legal").acquire().expect("granted");
+        let first = env.through(&proxy).connect().expect("serves");
+        let next = env.client();
+        let guard = lead(&first);
+        produce(&first, 1);
+        proxy.once(lost, Pick::Op(MULTI), 1, Act::LoseAndCut);
+        assert_eq!(attempt(&first, 2).expect_err("no reply").applied(), Applied::Unknown);
+        drop(guard);
+
+        let _guard = lead(&next);
+        let finished = work(&next);
+        for number in [2, 3] {
+            let job = queue(&next, QueueKind::Priority).put_op(number.to_string()).expect("legal");
+            put_once(&next, node, number, job).expect("put");
+        }
+        assert_eq!([finished, work(&next)].concat(), expected);
     }
 }
 
