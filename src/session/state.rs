@@ -15,8 +15,9 @@ pub enum SessionState {
     /// The session is established, and the server accepts reads and writes. This state is reported
     /// only after the server has acknowledged all credentials.
     Connected,
-    /// Connected to a server that has lost its quorum: it accepts only reads, which may be stale.
-    /// Occurs only with [`ClientBuilder::read_only`](crate::ClientBuilder::read_only).
+    /// Connected to a server that has lost its quorum: it accepts only reads, which may be stale,
+    /// or show writes that are later undone. Occurs only with
+    /// [`ClientBuilder::read_only`](crate::ClientBuilder::read_only).
     ReadOnly,
     /// The connection was lost, and the client is looking for a server. The session may still be
     /// valid.

@@ -26,8 +26,11 @@ pub enum Version {
     /// This version, as returned in a [`Stat`].
     ///
     /// `Exactly(-1)` is refused with an error. In the protocol, -1 means *any version*, so the
-    /// server would overwrite the node unconditionally. (On servers before 3.9, a node's version
-    /// can wrap around to -1.)
+    /// server would overwrite the node unconditionally.
+    ///
+    /// A node's version wraps around to -1 after about 2^32 writes. From then on, counters,
+    /// `update`, bounded puts and double barriers on that node fail each time. To get past that
+    /// version, set the node's data once with [`Version::Any`].
     Exactly(i32),
 }
 

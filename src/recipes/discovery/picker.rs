@@ -27,7 +27,9 @@ use crate::recipes::discovery::{ServiceCache, ServiceInstance};
 ///
 /// let zk = Client::connect(connect_string)?;
 /// let picker = Picker::round_robin(Discovery::new(&zk, "/services")?.open_cache("mail")?);
-/// while let Some(mail) = picker.pick() {
+/// // Limit the attempts: if many instances fail slowly, none ever counts as down.
+/// for _ in 0..3 {
+///     let Some(mail) = picker.pick() else { break };
 ///     match TcpStream::connect((&*mail.address, mail.port.unwrap_or(25))) {
 ///         Ok(_stream) => break,
 ///         Err(_) => picker.note_error(&mail),

@@ -53,6 +53,7 @@ use crate::recipes::queue::locking_store::LockingStore;
 ///   [`add_to_consume`](HeldItem::add_to_consume).
 /// * To notice a [late write](crate::guide::ensemble_limits#late-writes). An item can then stay
 ///   held although no consumer works on it.
+/// * To serve items while a hard quota on its path is full; see [`max_items`](Self::max_items).
 /// * Anything that a [`Queue`](super::Queue) does not promise about fairness, length, or the
 ///   deletion of the queue's node.
 ///
@@ -127,6 +128,9 @@ impl LockingQueue {
 
     /// Limits the number of items, including those that are held; see [bounded
     /// queues](super#bounded-queues). No limit by default.
+    ///
+    /// If the queue's path has a hard quota, keep this limit below it, with room for the holds.
+    /// They count against that quota too, so every `get` fails once the producers have filled it.
     pub fn max_items(mut self, max: usize) -> Self {
         self.store.items.set_max_items(max);
         self
