@@ -36,6 +36,26 @@ fn error_says_how_to_raise_the_limit() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
+fn copies_name_the_size_if_the_server_has_a_lower_limit() {
+    with_files(Terminal::new()).shows(
+        "
+        $ cd $TMP; mkdir set; cp big set; echo 1 >set/a; echo 2 >set/z
+        $ cd $TMP; zkctl --max-buffer 30M cp -r @set /set
+        zkctl: [..] has 2000[..] bytes, which may exceed the server's `jute.maxbuffer`[..]
+        [8]
+        $ cd $TMP; zkctl --max-buffer 30M mirror @set /mirror
+        zkctl: [..] has 2000[..] bytes, which may exceed the server's `jute.maxbuffer`[..]
+        [8]
+        $ cd $TMP; zkctl --max-buffer 30M import big.jsonl
+        zkctl: big.jsonl: it cannot be checked whether this file is complete[..]
+        zkctl: [..] has 2000[..] bytes, which may exceed the server's `jute.maxbuffer`[..]
+        [8]
+        ",
+    );
+}
+
+#[test]
 #[ignore = "needs Apache's server; use scripts/test"]
 fn option_variable_profile_and_java_file_each_raise_the_limit() {
     on_large_server().shows(

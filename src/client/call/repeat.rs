@@ -181,7 +181,7 @@ impl Call<'_> {
                 armed.clone().map(|(path, id)| ArmedWatch::new(path, id, client.shared().clone())),
             );
         }
-        Ok((result.map_err(|error| add_size_hint(error, len))?, armed))
+        Ok((result.map_err(|error| add_size_hint(error, "the request", len))?, armed))
     }
 
     /// Records whether the servers reply, and whether the next request needs a backoff.

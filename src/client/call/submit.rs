@@ -341,12 +341,12 @@ pub(crate) fn check_len(len: usize, limit: usize, op: &'static str, path: &str) 
 }
 
 /// If a request of `len` bytes lost its connection and exceeds the servers' default limit, adds its
-/// size to the error as the likely cause.
+/// size to the error as the likely cause. `request` is what the message calls the request.
 #[cold]
-pub(super) fn add_size_hint(error: Error, len: usize) -> Error {
+pub(in crate::client) fn add_size_hint(error: Error, request: &str, len: usize) -> Error {
     match error {
         Error::ConnectionLoss { .. } if len > DEFAULT_MAX_REQUEST => error.with_cause(format!(
-            "the request has {len} bytes, which may exceed the server's `jute.maxbuffer`"
+            "{request} has {len} bytes, which may exceed the server's `jute.maxbuffer`"
         )),
         error => error,
     }

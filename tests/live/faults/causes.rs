@@ -4,8 +4,11 @@ use zookeeper_blocking::{Error, SessionState, Version, op};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::faults::{SESSION, await_state, builder, connect, ms};
+use crate::fixtures::locks::TestEnv;
+use crate::support::proxy::Way;
 use crate::support::server::{Ensemble, Files, Options, Server};
 use crate::support::wait::eventually;
+use crate::support::wire::op::MULTI;
 
 #[test]
 fn client_returns_after_a_loss_of_data_while_one_server_stays_away() {
@@ -48,4 +51,28 @@ fn errors_name_the_settings_that_the_server_lacks() {
         let said = error.to_string();
         assert!(said.contains(&words) && said.contains("jute.maxbuffer"), "{said}");
     }
+}
+
+/// The server also closes the connection for the request before the large one.
+#[test]
+fn bulk_write_names_the_request_that_may_be_too_large() {
+    let env = TestEnv::new();
+    let proxy = env.proxy();
+    let client = env.through(&proxy).max_request(10 << 20).connect().expect("connects");
+    let create = |path, len| op::Create::new(path).data(vec![0; len]);
+    let messages = |ops: &[op::Create<'_>]| -> Vec<String> {
+        let results = client.write_many(ops.to_vec()).into_iter();
+        results.map(|result| result.expect_err("no reply").to_string()).collect()
+    };
+    proxy.drop_reply_to(MULTI);
+    let said = messages(&[create("/fits", 1_000_000)]);
+    assert!(!said[0].contains("jute.maxbuffer"), "{said:?}");
+
+    client.sync("/").expect("connected again");
+    proxy.lose(Way::ToClient);
+    let said = messages(&[create("/small", 1), create("/large", 2_000_000)]);
+    proxy.heal();
+    assert!(said[0].contains("the request for /large has 2000"), "{said:?}");
+    assert!(said[1].contains("the request has 2000"), "{said:?}");
+    assert!(said.iter().all(|it| it.contains("jute.maxbuffer")), "{said:?}");
 }
