@@ -77,7 +77,7 @@ pub fn two_zones(producers: usize, job: u64) -> Cell {
 }
 
 /// Starts a server, and returns a function that connects a client with a given round trip.
-fn start(sim: Sim) -> impl Fn(Duration) -> Client {
+pub fn start(sim: Sim) -> impl Fn(Duration) -> Client {
     sim.set_time_limit(ms(10_000_000));
     let zk = sim.ensemble(Ensemble::builder().keep_history(false));
     move |round_trip| {

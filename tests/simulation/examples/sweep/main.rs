@@ -4,6 +4,7 @@
 //! Arguments select the cells whose names begin with one of them. Each number in `ZK_SWEEP_ROUND`
 //! leads to other random choices.
 
+mod backlogs;
 mod figures;
 mod jobs;
 mod layouts;
@@ -22,7 +23,14 @@ use zookeeper_sim::{Runner, Sim};
 use figures::{Cell, ms};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let cells = [races::cells(), stalls::cells(), layouts::cells(), reads::cells(), jobs::cells()];
+    let cells = [
+        races::cells(),
+        stalls::cells(),
+        layouts::cells(),
+        reads::cells(),
+        jobs::cells(),
+        backlogs::cells(),
+    ];
     let mut cells = cells.into_iter().flatten();
     if let Ok(name) = env::var(CELL_VARIABLE) {
         return run_cell(&cells.find(|cell| cell.name == name).ok_or("no such cell")?);

@@ -21,6 +21,7 @@ mod sweep_cells;
 
 #[path = "../../examples/sweep"]
 mod sweep {
+    pub mod backlogs;
     pub mod figures;
     pub mod jobs;
     pub mod layouts;

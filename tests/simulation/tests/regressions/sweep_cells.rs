@@ -1,6 +1,7 @@
 //! The cells of the sweep in which a release was worse than the release before it.
 
-use crate::sweep::figures::{Figures, ms};
+use crate::sweep::backlogs::{self, Change};
+use crate::sweep::figures::{Figures, figures, ms};
 use crate::sweep::{jobs, layouts, reads, stalls};
 
 /// Checks that no call fails, no guard is lost, and the other figures are good.
@@ -11,7 +12,8 @@ fn check(name: &str, is_good: fn(Figures) -> bool) {
 
 #[track_caller]
 fn check_figures(name: &str, is_good: impl Fn(Figures) -> bool + Sync) {
-    let cells = [stalls::cells(), layouts::cells(), reads::cells(), jobs::cells()];
+    let cells =
+        [stalls::cells(), layouts::cells(), reads::cells(), jobs::cells(), backlogs::cells()];
     let cell = cells.into_iter().flatten().find(|cell| cell.name == name).expect("a cell");
     zookeeper_sim::check(1, |sim| {
         let figures = (cell.measure)(sim);
@@ -119,6 +121,23 @@ fn producers_in_another_zone_get_their_turns_if_places_are_rare() {
             std::thread::sleep(ms(start));
             let figures = (cell.measure)(sim);
             assert!(figures.failed_calls <= 3, "{figures}");
+        });
+    }
+}
+
+#[test]
+fn fleet_keeps_its_rate_while_items_are_removed_or_return() {
+    for fleet in backlogs::fleets() {
+        zookeeper_sim::check(1, |sim| {
+            let jobs = |change| {
+                fleet.measure(sim, change);
+                figures().done
+            };
+            let usual = jobs(Change::Nothing);
+            for change in fleet.changes() {
+                let done = jobs(change);
+                assert!(done > usual * 4 / 5, "{done} of {usual} jobs: {change:?}, {fleet:?}");
+            }
         });
     }
 }
