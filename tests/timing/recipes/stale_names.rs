@@ -208,7 +208,7 @@ fn short_round_without_a_rival_causes_no_backoff() {
     for kind in KINDS {
         plain_and_locking(kind, |it| {
             let cost = pass_run(it, 1_000);
-            assert_eq!(cost, Cost { extra_round_trips: 7, backoffs: 0, listings: 0 });
+            assert_eq!(cost, Cost { extra_round_trips: 11, backoffs: 0, listings: 0 });
         });
     }
 }
@@ -244,7 +244,7 @@ fn job_of_a_dead_holder_does_not_hide_that_others_have_finished_thousands() {
 /// The watch has no events for these items, so their names stay in the cache.
 #[test]
 fn items_that_are_deleted_just_before_the_watch_do_not_delay_the_next() {
-    for (count, max_round_trips) in [(900, 12), (2_000, 8)] {
+    for (count, max_round_trips) in [(900, 16), (2_000, 8)] {
         plain_and_locking(QueueKind::Delay, |it| {
             // The first consumer of a queue would list it again anyway.
             it.put(1, |n| it.item(n, 0));
@@ -271,5 +271,22 @@ fn batches_are_full_although_only_one_item_of_fifty_is_kept() {
         for first in [1, 101, 201] {
             assert_eq!(it.take(100), Vec::from_iter((first..first + 100).map(|n| 50 * n)));
         }
+    });
+}
+
+/// Because of the second run, the number of stale names does not show where the first run ends.
+#[test]
+fn doubled_read_does_not_fetch_the_large_items_behind_a_run() {
+    const LARGE: usize = 1_500;
+    plain_and_locking(QueueKind::Simple, |it| {
+        let large = 302..602;
+        let paths = it.put(1_000, |n| it.item(n, if large.contains(&n) { LARGE } else { 0 }));
+        it.take_each([0]);
+        delete(&it.admin, &paths, |n| n > 1 && !large.contains(&n));
+        it.take_each([1]);
+        it.take_each([large.start]);
+        // The consumer reads 16 items ahead, and each name costs a short reply.
+        let received = it.proxy.counts().to_client.bytes;
+        assert!(received < 40 * LARGE, "{received} bytes");
     });
 }

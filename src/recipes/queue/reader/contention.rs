@@ -49,10 +49,6 @@ impl Contention {
         if self.has_large_items { 0 } else { self.read_ahead }
     }
 
-    pub(crate) fn has_large_items(&self) -> bool {
-        self.has_large_items
-    }
-
     /// Whether reading `count` items that may not be needed is cheaper than another round trip.
     pub(crate) fn are_extra_reads_cheap(&self, count: usize) -> bool {
         !self.has_large_items && count <= MAX_EXTRA_READS

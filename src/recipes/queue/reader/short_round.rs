@@ -21,11 +21,12 @@ pub(super) struct ShortRound {
 pub(super) enum AfterShortRound {
     /// Return the items that the round has found.
     AcceptBatch,
+    /// Let the caller list the queue.
     List,
     /// Read the wanted names, and this many further names.
-    ReadAgain {
-        stale_count: usize,
-    },
+    ReadAgain { stale_count: usize },
+    /// Find out which of those names are stale, without their data. Then read the wanted names.
+    CheckNames { stale_count: usize },
     /// Let the caller back off, because other consumers were faster.
     ReportConflict,
 }
@@ -49,24 +50,29 @@ impl QueueReader<'_> {
             return AfterShortRound::List;
         }
 
-        let mut stale_count = match filter {
+        let estimate = match filter {
             ItemFilter::Ready | ItemFilter::Any => self.cache.stale_at_front(),
             ItemFilter::Id(id) => self.stale_with_id(id),
         };
-        if stale_count > self.max_single_reads() {
+        if estimate > self.max_single_reads() {
             return AfterShortRound::List;
         }
         // This guess causes no listing, because ordinary races raise it too.
-        if filter == ItemFilter::Ready {
-            stale_count = stale_count.max(self.cache.rest_of_stale_run());
-        }
+        let guess = if filter == ItemFilter::Ready { self.cache.rest_of_stale_run() } else { 0 };
+        let stale_count = estimate.max(guess).min(MAX_BATCH_LEN);
         // Stale names explain a short round if nobody has taken an item meanwhile, or if one round
         // cannot read them all.
-        let is_explained = (stale_count > 0 && !round.has_rival) || stale_count >= MAX_BATCH_LEN;
+        let is_explained = (stale_count > 0 && !round.has_rival) || stale_count == MAX_BATCH_LEN;
         if round.is_repeated && !is_explained {
             return AfterShortRound::ReportConflict;
         }
-        AfterShortRound::ReadAgain { stale_count: stale_count.min(MAX_BATCH_LEN) }
+        // The estimate may be too high, which matters among large items. The guess can reach
+        // hundreds of items beyond the run, whose size is unknown.
+        let guessed_count = stale_count.saturating_sub(estimate);
+        if stale_count > 0 && !self.cache.contention.are_extra_reads_cheap(guessed_count) {
+            return AfterShortRound::CheckNames { stale_count };
+        }
+        AfterShortRound::ReadAgain { stale_count }
     }
 
     /// Estimates how many of the first names with this id are stale. Consumers take from the front
