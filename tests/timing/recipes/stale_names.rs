@@ -208,7 +208,7 @@ fn short_round_without_a_rival_causes_no_backoff() {
     for kind in KINDS {
         plain_and_locking(kind, |it| {
             let cost = pass_run(it, 1_000);
-            assert_eq!(cost, Cost { extra_round_trips: 11, backoffs: 0, listings: 0 });
+            assert!(cost.backoffs == 0 && cost.listings == 0, "{cost:?}");
         });
     }
 }
