@@ -65,7 +65,7 @@ fn main() -> Result<()> {
 
     // Another store must get the fencing token with each write, and must reject smaller tokens.
     next.release()?;
-    other.delete_recursive("/lock")?;
+    other.delete_recursive("/lock")?; // A real program keeps /lock: see `guide::ensemble_limits`.
     zk.close()?;
     other.close()
 }
