@@ -11,7 +11,7 @@ use zookeeper_sim::Sim;
 use super::env::{HOUR, TestEnv, ms};
 use crate::in_virtual_time;
 use crate::support::proxy::{Pick, Proxy, Seen, Way};
-use crate::support::wire::op::{ADD_WATCH, GET_CHILDREN2};
+use crate::support::wire::op::{ADD_WATCH, GET_CHILDREN2, GET_DATA};
 
 const ITEMS: &str = "/items";
 
@@ -289,4 +289,31 @@ fn doubled_read_does_not_fetch_the_large_items_behind_a_run() {
         let received = it.proxy.counts().to_client.bytes;
         assert!(received < 40 * LARGE, "{received} bytes");
     });
+}
+
+/// Items that rivals have taken from the front are no run, even if other names are stale too.
+#[test]
+fn items_that_are_removed_far_back_do_not_raise_the_cost_of_calls_at_the_front() {
+    for (batch, taken_by_rivals) in [(1, 19), (50, 70)] {
+        plain_and_locking(QueueKind::Simple, |it| {
+            let paths = it.put(1_000, |n| it.item(n, 0));
+            let mut front = 0;
+            let mut take_after_rivals = || {
+                let first = front + taken_by_rivals;
+                delete(&it.admin, &paths, |n| (front..first).contains(&n));
+                front = first + batch;
+                it.proxy.reset_counts();
+                assert_eq!(it.take(batch), Vec::from_iter(first..front));
+                let counts = it.proxy.counts();
+                (counts.round_trips, counts.to_server.ops[&GET_DATA])
+            };
+            take_after_rivals();
+            take_after_rivals();
+            let usual = take_after_rivals();
+            delete(&it.admin, &paths, |n| n >= 950);
+            // This call learns that those names are behind the front.
+            take_after_rivals();
+            assert_eq!(take_after_rivals(), usual, "round trips and reads");
+        });
+    }
 }
