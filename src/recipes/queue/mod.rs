@@ -146,9 +146,10 @@
 //!   since the listing. Without the watch, a consumer finds the items that others have taken by
 //!   batched reads.
 //! * **Removed items.** Each step through a run of removed items checks about twice as many names
-//!   as the last, up to 1,000. Long steps read no data, and a low `max_in_flight` splits them into
-//!   more round trips. Such a run causes a backoff only if others take, hold or remove items
-//!   meanwhile. A batch can be short if items were removed between its items.
+//!   as the last, up to 1,000. A long doubled step reads no data, and a low `max_in_flight` splits
+//!   it into more round trips. Such a run causes a backoff only if others take, hold or remove
+//!   items meanwhile. A batch can be short if items were removed between its items. The first call
+//!   after a removal far back may read one further item, with its data, for each removed item.
 //! * **New items.** The first new item costs one listing, after which a persistent watch reports
 //!   the names. A call that waits for a due time or for room also uses that watch.
 //! * **The watch.** It gets two events for each item, or three in a `LockingQueue`. It ends with
