@@ -38,6 +38,7 @@ mod shell;
 mod subtrees;
 mod terminal;
 mod text;
+mod timeout_steps;
 mod transfer;
 mod ui;
 mod unattended;

@@ -1,9 +1,11 @@
-//! Which processes belong to a command.
+//! The members of a command: the processes that are signalled, paused and ended together.
 //!
-//! If a command has its own process group, the command consists of that group. On a terminal, the
-//! command shares zkctl's group with other processes. It then consists of the descendants of its
-//! first process, and of the processes in the group that have inherited its mark, an environment
-//! variable. The mark finds the processes whose parents have ended.
+//! If a command has its own process group, its members are that group. On a terminal, the command
+//! shares zkctl's group with other processes. Its members are then the descendants of its first
+//! process, and the processes in the group that have inherited its mark, an environment variable.
+//! The mark finds the processes whose parents have ended.
+//!
+//! Any other process counts as a daemon, except the [steps under `timeout`](super::timeouts).
 
 use std::collections::{HashMap, HashSet};
 
