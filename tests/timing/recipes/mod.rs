@@ -20,6 +20,7 @@ mod progress;
 mod queues;
 mod reads_in_flight;
 mod refusals;
+mod repeated_keeps;
 mod restores;
 mod retries;
 mod revocations;
