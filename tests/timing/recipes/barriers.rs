@@ -1,11 +1,12 @@
-//! What must not end the wait at a barrier, however long it lasts.
+//! What must neither end nor prolong the wait at a barrier.
 
 use std::thread;
 
 use zookeeper_blocking::recipes::DoubleBarrier;
 
-use super::env::{HOUR, TestEnv, await_children, children, patience};
+use super::env::{HOUR, TestEnv, await_children, children, ms, patience};
 use crate::in_virtual_time;
+use crate::support::proxy::Way;
 
 #[test]
 fn ready_node_of_an_earlier_time_lets_nobody_in() {
@@ -31,5 +32,48 @@ fn ready_node_of_an_earlier_time_lets_nobody_in() {
             leaving.join().expect("no panic").expect("all leave");
         }
         assert_eq!(children(&env, "/double"), Vec::<String>::new());
+    });
+}
+
+#[test]
+fn slow_member_leaves_without_reading_the_members_of_the_next_round() {
+    const MEMBERS: usize = 20;
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        proxy.delay(Way::ToClient, ms(5_000));
+        let slow = env.through(&proxy).session_timeout(HOUR).connect().expect("serves");
+        let [slow, fast] = [slow, env.client()].map(|client| {
+            DoubleBarrier::new(&client.with_timeout(HOUR), "/double", MEMBERS).expect("legal")
+        });
+        let enter = |barrier: &DoubleBarrier| {
+            let barrier = barrier.clone();
+            thread::spawn(move || barrier.enter().expect("all come"))
+        };
+        // The member with the lowest name leaves last, and so meets no member of the next round.
+        let (own, others) = loop {
+            let others = Vec::from_iter((1..MEMBERS).map(|_| enter(&fast)));
+            let own = slow.enter().expect("all come");
+            let others = Vec::from_iter(others.into_iter().map(|it| it.join().expect("no panic")));
+            if others.iter().any(|other| other.path() < own.path()) {
+                break (own, others);
+            }
+            drop((own, others));
+            await_children(&env, "/double", 1);
+        };
+        let leaving = thread::spawn(move || own.leave());
+        thread::sleep(patience());
+        assert!(!leaving.is_finished(), "the others are still inside");
+
+        proxy.reset_counts();
+        thread::scope(|scope| {
+            for inside in others {
+                scope.spawn(|| inside.leave().and_then(|()| fast.enter()?.leave()).expect("left"));
+            }
+            leaving.join().expect("no panic").expect("all leave");
+            let requests = proxy.counts().to_server.requests();
+            slow.enter().expect("all come").leave().expect("all leave");
+            assert_eq!(requests, 1, "one listing shows that the round is over");
+        });
     });
 }
