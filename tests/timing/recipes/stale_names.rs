@@ -8,7 +8,7 @@ use zookeeper_blocking::recipes::{LockingQueue, Queue};
 use zookeeper_blocking::{Client, op, path};
 use zookeeper_sim::Sim;
 
-use super::env::{HOUR, TestEnv, ms};
+use super::env::{HOUR, TestEnv, is_late, ms};
 use crate::in_virtual_time;
 use crate::support::proxy::{Pick, Proxy, Seen, Way};
 use crate::support::wire::op::{ADD_WATCH, GET_CHILDREN2, GET_DATA};
@@ -190,6 +190,38 @@ fn reads_double_through_a_run() {
     plain_and_locking(QueueKind::Simple, |it| {
         let cost = pass_run(it, 900);
         assert!(cost.extra_round_trips <= 14 && cost.listings == 0, "{cost:?}");
+    });
+}
+
+/// The later steps through the run take longer than a poll.
+#[test]
+fn polls_with_few_requests_in_flight_keep_their_progress_through_a_run() {
+    const RUN: usize = 400;
+    const IN_FLIGHT: usize = 4;
+    const POLL_ROUND_TRIPS: usize = 25;
+    plain_and_locking(QueueKind::Simple, |it| {
+        let builder = it.env.through(&it.proxy).session_timeout(HOUR).max_in_flight(IN_FLIGHT);
+        let client = builder.connect().expect("serves");
+        let plain = plain(&client, it.kind);
+        let locking = locking(&client, it.kind);
+        let poll = || {
+            let timeout = POLL_ROUND_TRIPS as u32 * ROUND_TRIP;
+            if !it.is_locking {
+                return plain.take_timeout(timeout).map(|item| number(&item.data));
+            }
+            let held = locking.get_timeout(timeout)?;
+            let number = number(held.data());
+            held.consume().map(|()| number)
+        };
+        let paths = it.put(RUN + 200, |n| it.item(n, 0));
+        assert_eq!(poll().expect("an item"), 0);
+        delete(&it.admin, &paths, |n| (2..2 + RUN).contains(&n));
+        assert_eq!(poll().expect("an item"), 1);
+
+        let max_polls = 2 * RUN / IN_FLIGHT / POLL_ROUND_TRIPS;
+        let taken = (0..max_polls).map(|_| poll()).find(|result| !is_late(result));
+        // A take whose delete meets the deadline can lose its item.
+        assert!(taken.expect("a poll has passed the run").expect("an item") >= 2 + RUN);
     });
 }
 
