@@ -39,11 +39,10 @@ pub struct Stat {
     pub cversion: i32,
     /// The number of times that the ACL was set. This is the version that `set_acl` checks.
     pub aversion: i32,
-    /// The id of the session that owns the node if it is ephemeral, otherwise 0.
+    /// The id of the session that owns the node if it is ephemeral, otherwise usually 0.
     ///
     /// To find out whether a node is ephemeral, use [`is_ephemeral`](Self::is_ephemeral) instead of
-    /// comparing this field with 0: some servers also use it to mark containers and nodes with a
-    /// TTL.
+    /// comparing this field with 0: ClickHouse Keeper reports `i64::MIN` for a container.
     pub ephemeral_owner: i64,
     /// The size of the data in bytes.
     pub data_length: i32,
@@ -54,6 +53,9 @@ pub struct Stat {
 impl Stat {
     /// The size of the encoded record in bytes.
     pub(crate) const LEN: usize = 68;
+
+    /// The owner that ClickHouse Keeper reports for a container.
+    const CONTAINER_OWNER: i64 = i64::MIN;
 
     /// Returns the time at which the node was created, according to the leader's clock.
     pub fn created(&self) -> SystemTime {
@@ -67,9 +69,9 @@ impl Stat {
 
     /// Whether the node is ephemeral: it is deleted when the session that owns it ends.
     pub fn is_ephemeral(&self) -> bool {
-        // Servers keep the marks of containers and TTLs in this field, but send 0 for both:
-        // `DataNode.getClientEphemeralOwner`.
-        self.ephemeral_owner != 0
+        // Apache's servers keep the marks of containers and TTLs in this field, but send 0 for
+        // both: `DataNode.getClientEphemeralOwner`. Other negative values are sessions.
+        !matches!(self.ephemeral_owner, 0 | Self::CONTAINER_OWNER)
     }
 
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -163,6 +165,13 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn only_the_exact_mark_of_a_container_is_no_session() {
+        assert!(!owned_by(0x8000_0000_0000_0000).is_ephemeral());
+        assert!(owned_by(0x8000_0000_0000_0001).is_ephemeral());
+        assert!(owned_by(0x7fff_ffff_ffff_ffff).is_ephemeral());
+    }
+
+    #[test]
     fn times_count_from_the_epoch_both_ways() {
         let stat = Stat { ctime_ms: 1_500, mtime_ms: -1_500, ..Stat::default() };
         assert_eq!(stat.created(), UNIX_EPOCH + Duration::from_millis(1_500));
@@ -189,7 +198,7 @@ pub(crate) mod tests {
         #[test]
         fn any_stat_can_be_asked_anything(stat in any_stat()) {
             let _ = (stat.created(), stat.modified());
-            prop_assert_eq!(stat.is_ephemeral(), stat.ephemeral_owner != 0);
+            prop_assert_eq!(stat.is_ephemeral(), ![0, i64::MIN].contains(&stat.ephemeral_owner));
         }
     }
 }

@@ -32,3 +32,26 @@ fn trees_are_saved_restored_moved_and_deleted() {
     );
     assert_eq!(keeper.fatal_requests(), [0; 0]);
 }
+
+#[test]
+fn container_is_not_taken_for_an_ephemeral_node() {
+    let server = Ensemble::builder().members(1).start().expect("a loopback port");
+    let keeper = Keeper::start(server.members()[0].address());
+    keeper.add_container("/app");
+    keeper.add_container("/app/box");
+    Terminal::on(keeper.connect_string()).shows(
+        r"
+        $ zkctl set --create /app/box/colour red && zkctl stat /app/box | grep Owner
+        ephemeralOwner = 0x8000000000000000
+        $ zkctl find / --ephemeral
+        $ zkctl export / 2>/dev/null | grep -c box/colour
+        1
+        $ zkctl mirror /app /mirrored &>/dev/null && zkctl get /mirrored/box/colour
+        red
+        $ zkctl cp -r /app /copy &>/dev/null && zkctl get /copy/box/colour
+        red
+        $ zkctl mv /app /moved &>/dev/null && zkctl get /moved/box/colour
+        red
+        ",
+    );
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::Lock;
+use zookeeper_blocking::recipes::{Lock, PersistentNode};
 use zookeeper_blocking::testing::Ensemble;
 use zookeeper_blocking::{Acl, Client, Code, Loss, Permissions, Transaction, Version, op};
 
@@ -105,4 +105,13 @@ fn refusal_by_the_client_keeps_its_place_in_a_pipeline() {
         zk.pipeline().submit_with(op::WhoAmI::new(), refused).expect("room");
     }
     assert!(completions.iter().take(100).eq(0..100));
+}
+
+#[test]
+fn persistent_node_takes_a_container_over_and_deletes_it() {
+    let (_server, keeper, zk) = start();
+    keeper.add_container("/box");
+    let kept = PersistentNode::new(&zk, "/box").expect("legal").persistent().try_keep();
+    kept.expect("answered").expect("no session owns it").close().expect("deleted");
+    assert_eq!(zk.exists("/box").expect("answered"), None);
 }

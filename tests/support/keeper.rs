@@ -9,6 +9,7 @@
 //! | an empty multi request stops the server | `KeeperStorage`, before September 2026 |
 //! | `/keeper` has nodes that cannot be deleted | `keeper_system_path` |
 //! | a member that shuts down closes its clients' sessions | `KeeperDispatcher::shutdown` |
+//! | a container's owner is `i64::MIN`; see [`Keeper::add_container`] | ClickHouse's pull request 108908 |
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -31,6 +32,7 @@ struct State {
     is_down: bool,
     sessions: Vec<ConnectResponse>,
     fatal_requests: Vec<i32>,
+    container_czxids: Vec<i64>,
 }
 
 impl Keeper {
@@ -61,6 +63,15 @@ impl Keeper {
 
     pub fn connect_string(&self) -> String {
         self.address.to_string()
+    }
+
+    /// Creates a node whose stat marks it as a container. The server never removes it by itself.
+    pub fn add_container(&self, path: &str) {
+        let mut raw = Raw::connect(self.server);
+        raw.create(path, b"", 0).expect("new");
+        let czxid = raw.exists(path).expect("exists").czxid;
+        self.state.lock().expect("no panic").container_czxids.push(czxid);
+        raw.close();
     }
 
     /// The opcodes of the requests that end the session or the server on Keeper.
@@ -109,9 +120,12 @@ fn relay(client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Option
         send(server, if op == op::SET_ACL { without_open_entry(&frame) } else { frame })
     };
     let pass_reply = || {
-        let frame = receive(server)?;
+        let mut frame = receive(server)?;
+        let op = ops_by_xid.lock().expect("no panic").remove(&In(&frame).i32());
+        if let Some(op::EXISTS..=op::SET_ACL | op::GET_CHILDREN2) = op {
+            mark_container(&mut frame, &state.lock().expect("no panic").container_czxids);
+        }
         let (header, body) = frame.split_at(16);
-        let op = ops_by_xid.lock().expect("no panic").remove(&In(header).i32());
         match (op, body.strip_prefix(&*Out::new().open_acl().0)) {
             (Some(op::CLOSE_SESSION), _) => None,
             (Some(op::GET_ACL), Some(stat)) => {
@@ -135,6 +149,16 @@ fn is_fatal(op: i32, mut body: In<'_>) -> bool {
         op::MULTI | op::MULTI_READ => body.i32() == op::ERROR,
         op::CREATE..=op::CHECK | op::AUTH | op::CLOSE_SESSION => false,
         _ => true,
+    }
+}
+
+/// `reply` ends with a stat, unless it reports an error.
+fn mark_container(reply: &mut [u8], container_czxids: &[i64]) {
+    let Some(bytes) = reply.last_chunk_mut::<68>() else { return };
+    let mut stat = In(bytes).stat();
+    if container_czxids.contains(&stat.czxid) {
+        stat.ephemeral_owner = i64::MIN;
+        bytes.copy_from_slice(&Out::new().stat(&stat).0);
     }
 }
 
