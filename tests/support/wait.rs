@@ -36,6 +36,9 @@ pub fn within<T>(what: &str, timeout: Duration, mut find: impl FnMut() -> Option
 /// `time` multiplied by `ZK_TEST_TIMING`, for machines slower than the one where it was chosen.
 /// Defaults to 1.
 pub fn scaled(time: Duration) -> Duration {
+    if IS_SCALING_DISABLED.load(Ordering::Relaxed) {
+        return time;
+    }
     let factor = std::env::var("ZK_TEST_TIMING").ok();
     let factor = factor.map_or(1.0, |text| {
         let factor = text.parse::<f64>().ok();
@@ -43,6 +46,13 @@ pub fn scaled(time: Duration) -> Duration {
     });
     time.mul_f64(factor)
 }
+
+/// Makes this process ignore `ZK_TEST_TIMING`. A slow machine does not affect virtual time.
+pub fn disable_scaling() {
+    IS_SCALING_DISABLED.store(true, Ordering::Relaxed);
+}
+
+static IS_SCALING_DISABLED: AtomicBool = AtomicBool::new(false);
 
 /// Sets the flag that ends a test's other threads, also if the test panics. Without it,
 /// `thread::scope` would wait for those threads for ever, and never report the panic.

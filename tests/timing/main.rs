@@ -25,5 +25,17 @@ use test_support as support;
 /// use long timeouts, which cost nothing here, and try a new test with `ZK_SIM_SEED=0..300`.
 #[track_caller]
 fn in_virtual_time(test: impl Fn(zookeeper_sim::Sim) + Sync) {
+    support::wait::disable_scaling();
     zookeeper_sim::check(4, test);
+}
+
+#[test]
+fn setting_for_slow_machines_does_not_scale_virtual_time() {
+    let name = support::test_name!("setting_for_slow_machines_does_not_scale_virtual_time");
+    let setting = || vec![("ZK_TEST_TIMING", "2".into())];
+    support::process::alone_with(name, setting, || {
+        let second = std::time::Duration::from_secs(1);
+        assert_eq!(support::wait::scaled(second), 2 * second);
+        in_virtual_time(|_| assert_eq!(support::wait::scaled(second), second));
+    });
 }
