@@ -22,10 +22,21 @@ use crate::failure::Failure;
 /// smaller ones, unless you use --shared or --max-leases. -z is not passed on to a zkctl in the
 /// command; set $ZKCTL_CONNECT for both.
 ///
-/// Stopping the command includes the processes that it has started, except daemons, which leave its
-/// process group, and those of other users. On a terminal, zkctl finds them in /proc or, on macOS,
-/// with ps; if it cannot, the command does not run. There it misses a process that has cleared its
-/// environment and also lost its parent.
+/// Stopping the command ends its process group, and then its steps under `timeout`, which may get
+/// SIGKILL without SIGTERM. On a terminal, the command runs only if zkctl can read /proc or, on
+/// macOS, run ps. The following work can go on without the lock, so check the token:
+///
+/// - Daemons and other process groups: the steps of a script with `set -m` and, after SIGKILL or in
+///   a pause, the jobs of parallel and ninja.
+///
+/// - Processes of other users, and work behind ssh or `docker run`.
+///
+/// - Background jobs, if the script exits by itself, also by `set -e`. Use `trap wait EXIT`.
+///
+/// - A step under `timeout`: in a pause, on Linux without /proc, with a cleared environment (env -i,
+///   sudo), or if it outlives its `timeout`. Use `timeout --foreground`, which stays in the group.
+///
+/// - On a terminal, a process that has cleared its environment and also lost its parent.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl lock [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Lock {

@@ -65,7 +65,8 @@ struct Put {
 ///
 /// Without a command, a failure can lose the item: after the exit code 8 or 9, it may be gone from
 /// the queue, whether it was printed or not. An item that was printed may also come again. To lose
-/// nothing, use a command. That command can run twice for one item.
+/// nothing, use a command. That command can run twice for one item. `zkctl lock --help` lists the
+/// work that is not stopped with it.
 ///
 /// zkctl remembers nothing between runs. So an item that always fails holds up all items of later
 /// priorities, until it is taken without a command, or its command succeeds.
