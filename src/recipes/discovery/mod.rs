@@ -143,7 +143,8 @@ impl Discovery {
     ///
     /// Only the record of a [`Dynamic`](ServiceKind::Dynamic) instance belongs to a session. An
     /// instance of another kind overwrites an existing persistent record at once. Two registrations
-    /// of one client with the same id share one record.
+    /// of one client with the same id [share one record](PersistentNode#what-it-does-not-promise),
+    /// so change an instance with [`Registration::update`].
     ///
     /// # Errors
     /// * [`Error::Invalid`] if the name of the service or the id is not a legal name of a node, if

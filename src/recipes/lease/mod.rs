@@ -94,8 +94,11 @@ pub use multi::MultiLease;
 ///   and an outage can delay the reply. So check [`HeldLease::is_held`] before you start.
 /// * That a renewal never waits for another client. A client that finds the lease free holds a lock
 ///   for a moment, and Kazoo's clients do so at every attempt. If such a client fails in that
-///   moment, the lock is blocked until its session expires. If you must rule that out, renew more
-///   than a session timeout before the end.
+///   moment, the lock is blocked until its session expires. To outlast that, renew more than a
+///   session timeout before the end.
+/// * That a short lease can be renewed in time if many clients wait for it. The renewal waits behind
+///   all clients that saw the lease free, about three round trips for each. Use a longer lease, or a
+///   [`Lock`](crate::recipes::Lock).
 /// * First come, first served. For that, use a [`Lock`](crate::recipes::Lock).
 ///
 /// # Cost

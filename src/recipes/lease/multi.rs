@@ -33,6 +33,11 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 /// ```
 ///
 /// Each slot is a [`Lease`], at `<path>/0`, `<path>/1` and so on, as in Kazoo.
+///
+/// # Cost
+/// All clients try the slots in the same order, and an attempt on a held slot costs a write. So N
+/// clients that start together can cause about N² writes. For many slots, use a
+/// [`Semaphore`](crate::recipes::Semaphore).
 #[derive(Clone, Debug)]
 #[doc(alias = "MultiNonBlockingLease")]
 pub struct MultiLease {

@@ -81,6 +81,9 @@ impl LockingQueue {
     /// Creates a handle for the queue at `path`, in Kazoo's layout. Sends nothing; the queue's
     /// nodes are created when they are first needed.
     ///
+    /// The items are the children of `<path>/entries`, and the holds are the children of
+    /// `<path>/taken`. A [purge](super#deleting-a-queue-that-is-in-use) must keep both parents.
+    ///
     /// # Errors
     /// [`Error::Invalid`](crate::Error::Invalid) if `path` is not a legal path, or is "/".
     pub fn new(client: &Client, path: &str) -> Result<Self> {
@@ -129,8 +132,9 @@ impl LockingQueue {
     /// Limits the number of items, including those that are held; see [bounded
     /// queues](super#bounded-queues). No limit by default.
     ///
-    /// If the queue's path has a hard quota, keep this limit below it, with room for the holds.
-    /// They count against that quota too, so every `get` fails once the producers have filled it.
+    /// If the queue's path has a hard quota, keep this limit below it, with room for the holds, the
+    /// queue's node, and [`entries` and `taken`](Self::new). They count against that quota too, so
+    /// every `get` fails once the producers have filled it.
     pub fn max_items(mut self, max: usize) -> Self {
         self.store.items.set_max_items(max);
         self

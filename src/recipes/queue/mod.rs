@@ -70,9 +70,10 @@
 //!
 //! # Deleting a queue that is in use
 //!
-//! **To purge a queue, delete its items and keep its node.** If the node is deleted and created
-//! again, the names of the items repeat, and a consumer could remove a new item in place of an old
-//! item that it has read. Some servers can also [lose the new
+//! **To purge a queue, delete its items and keep its node.** A [`LockingQueue`] has [two more
+//! nodes](LockingQueue::new) to keep. If the items' parent is deleted and created again, the names
+//! of the items repeat, and a consumer could remove a new item in place of an old item that it has
+//! read. Some servers can also [lose the new
 //! items](crate::guide::ensemble_limits#a-parent-that-is-created-again).
 //!
 //! So the node must not be a container. A queue creates its own node as a persistent node, even
@@ -150,6 +151,10 @@
 //!   it into more round trips. Such a run causes a backoff only if others take, hold or remove
 //!   items meanwhile. A batch can be short if items were removed between its items. The first call
 //!   after a removal far back may read one further item, with its data, for each removed item.
+//!   Among items of over 16 KiB, the steps do not double while another client steadily deletes items.
+//! * **Short polls.** With a low `max_in_flight`, calls with a timeout below about
+//!   `20 / max_in_flight + 3` round trips can time out for ever after an item was removed. Use a
+//!   [`Consumer`], or a longer timeout.
 //! * **New items.** The first new item costs one listing, after which a persistent watch reports
 //!   the names. A call that waits for a due time or for room also uses that watch.
 //! * **The watch.** It gets two events for each item, or three in a `LockingQueue`. It ends with
