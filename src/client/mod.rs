@@ -289,6 +289,7 @@ impl Client {
     /// | before September 2026, stops for good at an empty transaction | the client answers empty transactions itself |
     /// | has its own nodes below `/keeper` | copies and recursive deletes of `/` skip them |
     /// | raises a node's `cversion` at each write to a child | about every second `get` of a `LockingQueue` lists the whole queue: 100 gets from 2,000 items list about 100,000 names instead of 2,000. The sequence counters in exports are too high |
+    /// | leaves a node's `pzxid` unchanged when a child is deleted | a [`Glob`](crate::recipes::Glob) that resumes from a zxid can miss deletions without reporting `Unclear` |
     /// | does not confirm [`Client::close`] | that call returns an error |
     /// | has no `/zookeeper/config`, and its own version numbers | `zkctl config` and `zkctl status -a` fail, and `zkctl status` shows no version |
     pub fn is_keeper(&self) -> bool {
