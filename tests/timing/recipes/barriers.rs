@@ -7,6 +7,7 @@ use zookeeper_blocking::recipes::DoubleBarrier;
 use super::env::{HOUR, TestEnv, await_children, children, ms, patience};
 use crate::in_virtual_time;
 use crate::support::proxy::Way;
+use crate::support::wire::op;
 
 #[test]
 fn ready_node_of_an_earlier_time_lets_nobody_in() {
@@ -71,9 +72,10 @@ fn slow_member_leaves_without_reading_the_members_of_the_next_round() {
                 scope.spawn(|| inside.leave().and_then(|()| fast.enter()?.leave()).expect("left"));
             }
             leaving.join().expect("no panic").expect("all leave");
-            let requests = proxy.counts().to_server.requests();
+            let reads = proxy.counts().to_server.ops.get(&op::GET_DATA).copied().unwrap_or(0);
             slow.enter().expect("all come").leave().expect("all leave");
-            assert_eq!(requests, 1, "one listing shows that the round is over");
+            // A periodic read of the awaited member can fall into this time.
+            assert!(reads <= 1, "{reads} members were read");
         });
     });
 }
