@@ -133,8 +133,8 @@ impl LockingQueue {
     /// queues](super#bounded-queues). No limit by default.
     ///
     /// If the queue's path has a hard quota, keep this limit below it, with room for the holds, the
-    /// queue's node, and [`entries` and `taken`](Self::new). They count against that quota too, so
-    /// every `get` fails once the producers have filled it.
+    /// queue's node, and in [Kazoo's layout](Self::new) `entries` and `taken`. They count against
+    /// that quota too, so every `get` fails once the producers have filled it.
     pub fn max_items(mut self, max: usize) -> Self {
         self.store.items.set_max_items(max);
         self

@@ -70,7 +70,7 @@
 //!
 //! # Deleting a queue that is in use
 //!
-//! **To purge a queue, delete its items and keep its node.** A [`LockingQueue`] has [two more
+//! **To purge a queue, delete its items and keep its node.** A [`LockingQueue`] can have [two more
 //! nodes](LockingQueue::new) to keep. If the items' parent is deleted and created again, the names
 //! of the items repeat, and a consumer could remove a new item in place of an old item that it has
 //! read. Some servers can also [lose the new

@@ -31,10 +31,12 @@ use crate::failure::Failure;
 ///
 /// - Processes of other users, and work behind ssh or `docker run`.
 ///
-/// - Background jobs, if the script exits by itself, also by `set -e`. Use `trap wait EXIT`.
+/// - Background jobs, if the script exits by itself, also by `set -e`. Wait for their pids in an
+///   EXIT trap.
 ///
 /// - A step under `timeout`: in a pause, on Linux without /proc, with a cleared environment (env -i,
-///   sudo), or if it outlives its `timeout`. Use `timeout --foreground`, which stays in the group.
+///   sudo), or if it outlives its `timeout`. `timeout --foreground` stays in the group, but at its
+///   time limit it ends only its direct child, so use it only for a single process.
 ///
 /// - On a terminal, a process that has cleared its environment and also lost its parent.
 #[derive(Args, Debug)]
