@@ -23,6 +23,11 @@ fn lock_is_lost_with_its_session() {
 }
 
 #[test]
+fn lock_is_lost_with_its_node() {
+    case("lock_is_lost_with_its_node");
+}
+
+#[test]
 fn wrong_arguments_are_errors() {
     case("wrong_arguments_are_errors");
 }

@@ -50,6 +50,25 @@ static void lock_is_lost_with_its_session(void) {
     zookeeper_close(one);
 }
 
+static void lock_is_lost_with_its_node(void) {
+    zhandle_t *one = open_handle(), *operator = open_handle();
+    struct String_vector nodes;
+    char path[128];
+    int64_t fence;
+    check_rc(zkb_lock(one, "/locks/broken", "one", -1, &fence), ZOK, "lock");
+    check(zkb_is_held(one, fence), "not held");
+    check_rc(zoo_get_children(one, "/locks/broken", 0, &nodes), ZOK, "list");
+    check(nodes.count == 1, "%d nodes", nodes.count);
+    snprintf(path, sizeof path, "/locks/broken/%s", nodes.data[0]);
+    deallocate_String_vector(&nodes);
+    check_rc(zoo_delete(operator, path, -1), ZOK, "delete");
+    for (int i = 0; i < 3000 && zkb_is_held(one, fence); i++) usleep(10000);
+    check(!zkb_is_held(one, fence), "still held");
+    check(zoo_state(one) == ZOO_CONNECTED_STATE, "the state is %d", zoo_state(one));
+    zookeeper_close(one);
+    zookeeper_close(operator);
+}
+
 static void wrong_arguments_are_errors(void) {
     zhandle_t *zh = open_handle();
     int64_t fence;
@@ -67,6 +86,7 @@ static const struct named cases[] = {
     CASE(only_one_holds_and_its_fence_grows),
     CASE(closing_a_handle_releases_its_locks),
     CASE(lock_is_lost_with_its_session),
+    CASE(lock_is_lost_with_its_node),
     CASE(wrong_arguments_are_errors),
     {0},
 };

@@ -16,6 +16,7 @@ mod leases;
 mod locks;
 mod members;
 mod outages;
+mod polled_guards;
 mod progress;
 mod queues;
 mod reads_in_flight;

@@ -27,7 +27,13 @@ extern "C" {
  */
 int zkb_lock(zhandle_t *zh, const char *path, const char *name, int timeout_ms, int64_t *fence);
 
-/* Returns 1 while the lock is held, and 0 once it is lost or released. Asks no server: call it before each step. */
+/*
+ * Returns 1 while the lock is held, and 0 once it is lost or released. It never waits: call it before each step.
+ *
+ * The first call starts a watch on the holder's node, so that later calls notice if an operator deletes the node. Each
+ * call answers from what the client knows, so after a deletion one call may still return 1. Only the fence is exact.
+ * The watch costs one event, and one request at the first call and then every 20 s, but no further round trip.
+ */
 int zkb_is_held(zhandle_t *zh, int64_t fence);
 
 /* Releases the lock. zookeeper_close releases all locks of its handle. */
