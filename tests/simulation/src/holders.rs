@@ -2,14 +2,27 @@
 
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
+use std::thread;
 
 use zookeeper_blocking::recipes::lock::Hold;
 use zookeeper_sim::Process;
 
 use crate::operator::Action;
-use crate::world::{Shared, World};
+use crate::world::{Shared, World, secs};
 
 type Guard = dyn Deref<Target = Hold> + Send + Sync;
+
+/// If a guard's node is gone, checks that polls alone make the guard notice it. `is_held` is such a
+/// poll, and `has_node` asks the servers.
+pub fn check_polls(world: World, is_held: impl Fn() -> bool, has_node: impl Fn() -> bool) {
+    // A restore may bring the node back.
+    let is_true = || has_node() || !is_held();
+    world.sometimes("a holder polls a guard whose node is gone", !has_node());
+    while !is_true() && !world.is_healed() {
+        thread::sleep(secs(1));
+    }
+    world.eventually("a holder that polls finds its node gone", secs(120), is_true);
+}
 
 struct Entry {
     process: Process,

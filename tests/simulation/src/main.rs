@@ -6,7 +6,7 @@
 //! | what does the operator do? | `operator.rs` |
 //! | how does a client lose its server at its turn? | `turn_faults.rs` |
 //! | does a holder read what the former holder wrote? | `counter.rs` |
-//! | how many guards say that they hold? | `holders.rs` |
+//! | how many guards say that they hold, and do their polls notice a deletion? | `holders.rs` |
 //! | what do the processes do, and what is checked? | `scenarios/` |
 
 /// Fails the seed under the name of a check, unless the condition is true.

@@ -13,7 +13,7 @@ use zookeeper_blocking::{Error, Loss, RecipeError, Result, Version};
 use super::contest::{Contest, RECOVERY, Turn};
 use super::history;
 use crate::counter;
-use crate::holders::Holders;
+use crate::holders::{self, Holders};
 use crate::operator::{Act, Action};
 use crate::world::{Shared, millis, secs};
 
@@ -136,12 +136,13 @@ impl Turn<'_> {
     pub fn keep(&self, hold: &Hold) {
         let (contest, world) = (self.contest, self.contest.world);
         contest.sequencers.lock().push(hold.sequencer().to_string());
-        let (is_watched, mut was_held) = (world.chance(0.5), true);
+        let waits = world.chance(0.5);
+        let mut was_held = true;
         for _ in 0..world.random(1..=3) {
-            match (is_watched, world.chance(0.5)) {
-                (true, true) => _ = hold.wait_lost(self.time(secs(16))),
-                (true, false) => _ = (hold.wait_lost(Duration::ZERO), self.nap(secs(16))),
-                (false, _) => self.nap(secs(16)),
+            if waits && world.chance(0.5) {
+                hold.wait_lost(self.time(secs(16)));
+            } else {
+                self.nap(secs(16));
             }
             let (was_there, loss) = (self.exists(hold.path()), hold.lost());
             let is_sound = was_there || loss.is_some() || self.may_be_broken(hold.path());
@@ -152,20 +153,7 @@ impl Turn<'_> {
             world.sometimes("a guard is lost by silence", loss == Some(Loss::Silence));
             was_held = loss.is_none();
         }
-        if was_held && !self.exists(hold.path()) && world.chance(0.5) {
-            self.wait_for_healing();
-            // `Hold`: without `wait_lost`, it takes a reconnect.
-            if !is_watched {
-                world.current_process().unwrap().cut();
-            }
-            world.sometimes("a guard outlives its node", hold.is_held());
-            let check = match is_watched {
-                true => "a guard that watches finds its node gone",
-                false => "a guard finds its node gone after a reconnect",
-            };
-            // A restore may have brought the node back.
-            world.eventually(check, RECOVERY, || !hold.is_held() || self.exists(hold.path()));
-        }
+        holders::check_polls(world, || hold.is_held(), || self.exists(hold.path()));
     }
 
     /// Keeps the guard until somebody asks for the lock, or for a while.

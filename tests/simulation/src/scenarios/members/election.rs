@@ -17,6 +17,7 @@ use super::{
     RECOVERY, acl_of, chaos_time, check_acls, ephemerals, lifetime, paced, require, timeout,
 };
 use crate::counter::{self, Increment};
+use crate::holders;
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -106,6 +107,8 @@ fn campaign(world: World, terms: Terms, election: &Election) {
     }
     world.sometimes("a leadership is lost", !leadership.is_held());
     increment.into_iter().for_each(Increment::commit);
+    let has_node = || world.zk.node(leadership.path()).is_some();
+    holders::check_polls(world, || !leadership.should_stop(), has_node);
     if world.chance(0.5) {
         let _ = Arc::into_inner(leadership).map(Leadership::resign);
     }

@@ -15,7 +15,7 @@ use super::{
     RECOVERY, acl_of, chaos_time, check_acls, ephemerals, lifetime, paced, require, stay, timeout,
 };
 use crate::counter::{self, Increment};
-use crate::holders::Holders;
+use crate::holders::{self, Holders};
 use crate::operator::Action::*;
 use crate::world::{Shared, World, millis, secs};
 
@@ -111,6 +111,11 @@ fn work(
         let begin = |(_, hold)| Increment::begin(world, hold);
         let increments = Vec::from_iter(partition.iter().filter_map(begin));
         let mut change = None;
+        let only_polls = world.chance(0.3);
+        while only_polls && change.is_none() && goes_on() {
+            thread::sleep(millis(200));
+            change = Some(partition.state()).filter(|state| *state != PartitionState::Acquired);
+        }
         while change.is_none() && goes_on() {
             let left =
                 if world.is_healed() { Duration::MAX } else { end.saturating_sub(world.now()) };
@@ -126,6 +131,8 @@ fn work(
         increments.into_iter().for_each(Increment::commit);
         let is_back = change.is_some() && partition.state() == PartitionState::Acquired;
         world.assert("the state of a partition does not go back", !is_back);
+        let has_nodes = || partition.iter().all(|(_, hold)| world.zk.node(hold.path()).is_some());
+        holders::check_polls(world, || partition.is_held(), has_nodes);
         drop(items);
         if world.chance(0.5) {
             let _ = Arc::into_inner(partition).map(Partition::release);

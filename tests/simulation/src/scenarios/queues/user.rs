@@ -15,6 +15,7 @@ use zookeeper_sim::Process;
 
 use super::history::{Calls, Outcome};
 use super::timeout;
+use crate::holders;
 use crate::world::{Shared, World, secs};
 
 /// The parent of a locking queue's holds.
@@ -404,6 +405,9 @@ impl User {
                 false => std::thread::sleep(time),
             }
             world.sometimes("a held item is lost", !first.is_held());
+            let hold = format!("{HOLDS}/{}", first.item().name);
+            let has_node = || world.zk.node(&hold).is_some_and(|it| it.stat.czxid == first.fence());
+            holders::check_polls(world, || first.is_held(), has_node);
         }
         for item in held.into_iter().filter_map(Arc::into_inner) {
             let hows = [How::Consume, How::Consume, How::Requeue, How::Release];
