@@ -12,6 +12,9 @@ mod client;
 // The recipes, with the embedded server.
 mod recipes;
 
+// The programs of the guide, with the embedded server.
+mod guide;
+
 #[path = "../offline/fixtures.rs"]
 #[allow(dead_code, reason = "these tests use only a part of it")]
 mod fixtures;

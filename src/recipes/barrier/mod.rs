@@ -20,8 +20,10 @@
 //! ```
 //!
 //! # What they promise
-//! A wait ends when the barrier opens, or at its deadline. Neither a lost connection nor an expired
-//! session ends the wait. A wait leaves no node and no watch behind.
+//! A wait ends when the barrier opens, or at its deadline. A lost connection does not end a wait,
+//! and an expired session does not end `wait` or `enter`. But [`leave`](Inside::leave) fails if the
+//! member's session has expired or is [silent](crate::Loss::Silence). A wait leaves no node and no
+//! watch behind.
 //!
 //! # What they do not promise
 //! That the barrier is still open when the wait returns, or that all members of a double barrier
