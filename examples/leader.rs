@@ -33,7 +33,7 @@ fn main() -> Result<()> {
     let fence = leadership.fence();
     // `run` calls the closure when this candidate is elected, and returns its result.
     let steps = thread::spawn(move || second.run(|lead| lead.is_held() && lead.fence() > fence));
-    while onlooker.contenders()?.len() < 2 {
+    while onlooker.contenders()?.len() < 2 && !steps.is_finished() {
         thread::sleep(Duration::from_millis(10));
     }
 

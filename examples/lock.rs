@@ -5,7 +5,7 @@
 mod common;
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::{Client, Error, Result, SessionCredentials, Version};
@@ -13,11 +13,12 @@ use zookeeper_blocking::{Client, Error, Result, SessionCredentials, Version};
 /// Ends a session from outside, as a long pause or a broken network would. Any client that knows
 /// the session's id and password can attach to it and close it.
 fn expire(servers: &str, session: SessionCredentials) -> Result<()> {
+    let start = Instant::now();
     loop {
         let attached = Client::builder(servers).attach(session.clone()).connect();
         match attached.and_then(|client| client.close()) {
             // The holder reconnected before the session was closed, so try again.
-            Err(error) if error.is_connection() => {}
+            Err(error) if error.is_connection() && start.elapsed().as_secs() < 30 => {}
             Ok(()) | Err(Error::SessionExpired { .. }) => return Ok(()),
             Err(error) => return Err(error),
         }
@@ -44,7 +45,7 @@ fn main() -> Result<()> {
         let second = second.clone();
         move || second.acquire_timeout(Duration::from_secs(20))
     });
-    while second.contenders()?.len() < 2 {
+    while second.contenders()?.len() < 2 && !waiting.is_finished() {
         thread::sleep(Duration::from_millis(10));
     }
     for contender in second.contenders()? {
@@ -58,11 +59,9 @@ fn main() -> Result<()> {
 
     let next = waiting.join().expect("no panic")?;
     println!("second: acquired the lock; its fence is larger: {}", next.fence() > guard.fence());
-
     let write = guard.transaction().set_data("/lock/state", "too late", Version::Any).commit();
     println!("first: next write refused: {}", matches!(write, Err(Error::SessionExpired { .. })));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
-
     // Another store must get the fencing token with each write, and must reject smaller tokens.
     next.release()?;
     other.delete_recursive("/lock")?; // A real program keeps /lock: see `guide::ensemble_limits`.

@@ -25,7 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// The events that callbacks send to the loop.
     enum News {
         Created(Result<Created, Error>),
-        Data(String),
+        Data(Result<String, Error>),
     }
 
     let servers = common::start();
@@ -34,8 +34,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let zk = Client::builder(&servers).when_full(WhenFull::Fail).start()?;
     let data = sender.clone();
     let _watch = DataWatch::new(&zk, "/main_loop")?.on_change(move |node| {
-        if let Ok(Some(node)) = node {
-            data.send(News::Data(String::from_utf8_lossy(&node.data).into_owned()));
+        // A node that does not exist yet is no news, but an error is.
+        if let Some(node) = node.transpose() {
+            data.send(News::Data(node.map(|it| String::from_utf8_lossy(&it.data).into_owned())));
         }
     })?;
     let create = op::Create::new("/main_loop").data("hello").mode(op::CreateMode::Ephemeral);
@@ -53,7 +54,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         while let Some(news) = news.try_recv() {
             match news {
                 News::Created(created) => is_created = !created?.path.is_empty(),
-                News::Data(data) => seen = Some(data),
+                News::Data(data) => seen = Some(data?),
             }
         }
     }

@@ -37,12 +37,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let proxy = proxy(hosts.split(',').next().unwrap_or(hosts).to_owned())?;
     let zk = Client::connect(&format!("{proxy}{chroot}"))?;
     let orders = Queue::new(&zk, "/unknown_outcome/orders")?;
+    let put = || put_once(&zk, "/unknown_outcome/last", 17, orders.put_op("order 17")?);
 
-    // `guide::failure` has the conditions, and a loop that outlasts an outage.
-    while let Err(error) = put_once(&zk, "/unknown_outcome/last", 17, orders.put_op("order 17")?) {
-        println!("{error}; applied: {:?}", error.applied());
-        println!("a worker takes {}", String::from_utf8(orders.take()?.data)?);
-    }
+    let error = put().expect_err("the proxy loses the reply");
+    println!("{error}; applied: {:?}", error.applied());
+    println!("a worker takes {}", String::from_utf8(orders.take()?.data)?);
+    put()?; // `guide::failure` has the conditions, and a loop that outlasts an outage.
     println!("orders left after the second attempt: {}", orders.count()?);
     zk.delete_recursive("/unknown_outcome")?;
     Ok(zk.close()?)

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use zookeeper_blocking::testing::{Ensemble, Server};
-use zookeeper_blocking::{CreateMode, Version};
+use zookeeper_blocking::{Acl, CreateMode, Permissions, Version};
 
 /// What the service asks for.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -86,6 +86,22 @@ fn follows_its_configuration_and_keeps_the_last_good_value() {
     a.shows("interval: 7 s\n");
     operator.set_data("/service/interval", "0", Version::Any).unwrap();
     a.shows("interval: 7 s (the node's value was refused");
+}
+
+#[test]
+fn leader_steps_down_while_it_may_not_write_the_report() {
+    let server = Server::start().unwrap();
+    let operator = server.client().unwrap();
+    let a = Process::start(&server.connect_string(), "a");
+    reports(&server, "a sees a");
+    let first_term = server.children("/service/leader");
+
+    let readable = Acl::world(Permissions::READ | Permissions::ADMIN);
+    operator.set_acl("/service/report", [readable], Version::Any).unwrap();
+    within(LIMIT, "it resigns", || server.children("/service/leader") != first_term);
+    operator.delete("/service/report", Version::Any).unwrap();
+    reports(&server, "a sees a");
+    a.shows("leads: true");
 }
 
 #[test]
