@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::screen::Screen;
-use crate::support::server::Ensemble;
+use crate::support::server::{Ensemble, Server};
 use crate::support::wait::eventually;
 use crate::terminal::Terminal;
 
@@ -297,4 +297,15 @@ fn pane_counts_new_children_of_a_search_result() {
     screen.shows_part("││children 0,");
     terminal.shows("$ zkctl set -c /app/db/host/a x");
     screen.shows_part("││children 1,");
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn servers_that_are_not_asked_are_counted() {
+    let server = Server::start();
+    let terminal = Terminal::on(server.connect_string());
+    terminal.shows(r"$ printf 'server.%s=zk:2888:3888\n' 1 2 3 | ZKCTL_AUTH=digest:super:test zkctl set /zookeeper/config -");
+    let screen = Screen::open(&terminal, 24, "zkctl ui");
+    screen.shows_part("standalone");
+    screen.shows_part("│only 1 of 3 servers asked: the configuration has no client address");
 }
