@@ -50,7 +50,8 @@ impl fmt::Display for ServerVersion {
 /// client.
 ///
 /// Since 3.5.3, servers answer only the words on their whitelist, which by default is just `srvr`.
-/// For other words, the reply says that they are not on it.
+/// For other words, the reply says that they are not on it. The reply can be empty if the server does
+/// not know the word, or if this host has too many connections to it (`maxClientCnxns`).
 ///
 /// # Errors
 /// * [`Error::Connect`] if the server cannot be reached or does not finish its reply in time.
@@ -84,6 +85,7 @@ fn query(
         None => four_letter::query(host, word, deadline, security),
     };
     answer.map_err(|error| {
+        let error = transport::before_answer(error, security.is_tls());
         let ConnectError { failure, why } = transport::reason(&error);
         Error::Connect { tried: [FailedHost { host: host.to_string(), failure, why }].into() }
     })
@@ -136,10 +138,13 @@ impl Client {
     /// contains no version, for example because the server is still starting.
     pub fn server_version(&self) -> Result<ServerVersion> {
         let answer = self.four_letter_word("srvr")?;
-        ServerVersion::parse(&answer).ok_or_else(|| Error::Protocol {
-            what: "no version in the reply to srvr".into(),
-            at: At::new("server_version", ""),
-        })
+        let what = if answer.is_empty() {
+            "no reply to srvr: this host may have too many connections to the server (maxClientCnxns)"
+        } else {
+            "no version in the reply to srvr"
+        };
+        ServerVersion::parse(&answer)
+            .ok_or_else(|| Error::Protocol { what: what.into(), at: At::new("server_version", "") })
     }
 }
 

@@ -43,6 +43,34 @@ fn port_that_closes_without_a_word_may_be_no_client_port() {
     });
     let client = hurried(&server.connect_string()).start().expect("starts");
     eventually_says(&client, "not be a ZooKeeper client port");
+    eventually_says(&client, "maxClientCnxns");
+}
+
+#[test]
+fn reset_before_any_answer_may_be_the_limit_of_connections() {
+    let server = Scripted::start(|_, peer| peer.reset());
+    let builder = || hurried(&server.connect_string());
+    assert_says(&builder().four_letter_word("srvr").expect_err("reset"), "maxClientCnxns");
+    eventually_says(&builder().start().expect("starts"), "maxClientCnxns");
+}
+
+#[test]
+fn limit_of_connections_is_named_even_if_srvr_explains_nothing() {
+    for resets in [false, true] {
+        let server = Scripted::start(move |_, peer| match peer.word() {
+            Some(_) => {
+                peer.raw(b"Zxid: 0x1\nMode: standalone\n");
+                peer.close();
+            }
+            None if resets => peer.reset(),
+            None => {
+                peer.read_connect();
+                peer.close();
+            }
+        });
+        let client = hurried(&server.connect_string()).start().expect("starts");
+        eventually_says(&client, "maxClientCnxns");
+    }
 }
 
 #[cfg(feature = "tls")]
@@ -56,6 +84,7 @@ fn reset_in_the_tls_handshake_may_be_a_plain_port() {
     let tls = crate::tls::tls();
     let client = hurried(&server.connect_string()).tls(tls).start().expect("starts");
     eventually_says(&client, "this may not be a TLS port");
+    eventually_says(&client, "maxClientCnxns");
 }
 
 #[test]

@@ -60,10 +60,13 @@ impl Transport {
     /// Continues to connect.
     pub(crate) fn advance(&mut self) -> io::Result<DialProgress> {
         match self {
-            Self::Plain(socket) if is_connected(socket)? => Ok(DialProgress::Ready),
+            Self::Plain(socket) => match is_connected(socket) {
+                Ok(true) => Ok(DialProgress::Ready),
+                Ok(false) => Ok(DialProgress::Dialing),
+                Err(error) => Err(before_answer(error, false)),
+            },
             #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => advance_tls(stream).map_err(tls::failure::in_handshake),
-            Self::Plain(_) => Ok(DialProgress::Dialing),
         }
     }
 
@@ -150,6 +153,26 @@ fn is_connected(socket: &TcpStream) -> io::Result<bool> {
         Err(error) => Err(error),
     }
 }
+
+/// Explains an error that says that the server has closed a connection before its first answer.
+/// Whether the close shows as an EOF, a reset or a failed write depends on timing.
+pub(crate) fn before_answer(error: io::Error, is_tls: bool) -> io::Error {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    match error.kind() {
+        BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {
+            io::Error::new(error.kind(), if is_tls { NO_ANSWER_WITH_TLS } else { NO_ANSWER })
+        }
+        _ => error,
+    }
+}
+
+/// The likely causes if a server closes a connection without TLS before its first answer.
+pub(crate) const NO_ANSWER: &str = "the server closed the connection without an answer: it may \
+    not be ready, this host may have too many connections to it (maxClientCnxns), or the port may \
+    require TLS or not be a ZooKeeper client port";
+
+const NO_ANSWER_WITH_TLS: &str = "the server closed the connection without an answer: this host \
+    may have too many connections to it (maxClientCnxns), or this may not be a TLS port";
 
 /// Returns why a stream has failed.
 pub(crate) fn reason(error: &io::Error) -> ConnectError {

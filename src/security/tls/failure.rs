@@ -42,8 +42,9 @@ pub(crate) fn in_handshake(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     // With TLS 1.3, ZooKeeper 3.8.0 refuses the client's algorithms without an alert.
     let why = format!(
-        "the server closed the connection in the TLS handshake: this may not be a TLS port, or its \
-         certificate chain needs a signature algorithm that the client does not offer ({RING_LIMITS})"
+        "the server closed the connection in the TLS handshake: this may not be a TLS port, this \
+         host may have too many connections to it (maxClientCnxns), or its certificate chain needs a \
+         signature algorithm that the client does not offer ({RING_LIMITS})"
     );
     match error.kind() {
         BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => {

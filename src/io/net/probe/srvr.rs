@@ -50,7 +50,8 @@ impl ServerStatus {
             Self::NoQuorum => "the server has no quorum, or is still starting".into(),
             Self::ClosesConnection if !security.is_tls() => {
                 "the server closes each connection without an answer: the port may require TLS or \
-                 not be a ZooKeeper client port, or this host may have too many connections to it"
+                 not be a ZooKeeper client port, or this host may have too many connections to it \
+                 (maxClientCnxns)"
                     .into()
             }
             Self::Serving(..) | Self::ClosesConnection | Self::Unknown => return None,
