@@ -1,5 +1,7 @@
 //! One node: create, read, write and delete.
 
+use crate::support::proxy::{Kind, Proxy};
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 #[test]
@@ -110,4 +112,34 @@ fn metadata_is_printed_as_text_json_and_by_a_template() {
          00 01
         "#,
     );
+}
+
+#[test]
+fn stat_is_read_without_the_names_of_the_children() {
+    let terminal = Terminal::new();
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let connect = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
+    Terminal::on(connect).shows(
+        r"
+        $ zkctl set -c -s /a x --format '{data_length}' && zkctl create /a/b
+        1
+        /a/b
+        $ zkctl stat /a --format '{num_children}'
+        1
+        $ printf 'cd /a\npwd\ncd /missing\n' | zkctl batch
+        /a
+        zkctl: line 3: /missing: no such node
+        [3]
+        $ zkctl stat /missing
+        zkctl: /missing: no such node
+        [3]
+        $ printf 'stat /missing\nsync /\n' | zkctl zkcli
+        zkctl: line 1: /missing: no such node
+        $ zkctl -z $ZKCTL_CONNECT/missing stat /
+        zkctl: the path at the end of the connect string does not exist (create -p creates it)
+        [3]
+        ",
+    );
+    let lists = [op::GET_CHILDREN, op::GET_CHILDREN2].map(Kind::Op);
+    assert!(proxy.seen().iter().all(|seen| !lists.contains(&seen.kind)), "{:?}", proxy.seen());
 }

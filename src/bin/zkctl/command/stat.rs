@@ -2,6 +2,7 @@ use clap::Args;
 use zookeeper_blocking::op;
 
 use crate::context::Context;
+use crate::existence::no_node;
 use crate::failure::Failure;
 use crate::output::{Node, format_stat};
 use crate::request::{Request, Submit};
@@ -26,9 +27,9 @@ impl Stat {
 impl Submit for Stat {
     fn submit(&self, context: &Context) -> Result<Request, Failure> {
         let path = context.path(&self.path);
-        let read = op::GetChildrenWithStat::new(path.clone());
-        Request::send(context, read, Request::READ_SIZE, move |context, (_, stat)| {
-            print_stat(context, &path, &stat)
+        let read = op::Exists::new(path.clone());
+        Request::send(context, read, Request::NO_DATA_SIZE, move |context, stat| {
+            print_stat(context, &path, &stat.ok_or_else(|| no_node(&path))?)
         })
     }
 }
