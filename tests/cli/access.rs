@@ -406,3 +406,25 @@ fn space_may_follow_the_comma_of_an_acl() {
         "#,
     );
 }
+
+#[test]
+fn further_clients_of_a_session_have_the_login_of_addauth() {
+    let server = Server::start();
+    Terminal::on(format!("{}/app", server.connect_string())).shows(
+        r"
+        $ export ZKCTL_AUTH=digest:ops:word; zkctl create -p /a '' auth::cdrwa && zkctl -z ${ZKCTL_CONNECT%/*} acl set /zookeeper/quota auth::cdrwa
+        /a
+        $ printf '%s\n' 'addauth digest ops:word' 'setquota -n 5 /a' 'listquota --format {limit} /a' 'delquota /a' | zkctl batch | grep .
+        5
+        $ printf '%s\n' 'addauth digest ops:word' 'bench --each -d 10ms -n 1 /a' | zkctl batch >/dev/null
+        $ printf '%s\n' 'addauth digest ops:word' connect 'get /a' | zkctl batch
+        zkctl: line 3: [..]not authorized[..]
+        [7]
+        $ printf '%s\n' 'addauth digest ops:word' connect 'bench --each -d 10ms /a' | zkctl batch
+        zkctl: line 3: [..]not authorized[..]
+        [7]
+        $ printf 'addauth digest ops:word\ncp zk://%s/a /b\n' $ZKCTL_CONNECT | zkctl batch 2>&1 | grep -c 'not authorized'
+        1
+        ",
+    );
+}

@@ -148,3 +148,19 @@ fn new_file_with_an_empty_acl_is_open_as_the_warning_says() {
         "#,
     );
 }
+
+/// Writes an export of a tree that only `app` may change to `$TMP/own`.
+const OWNED: &str = "export ZKCTL_AUTH=digest:app:word; for node in /own /own/a; do zkctl create $node x world:anyone:r,auth::cdrwa; done >/dev/null; zkctl export /own >$TMP/own";
+
+#[test]
+fn acl_is_not_widened_for_an_owner_who_has_logged_in_with_addauth() {
+    Terminal::new().shows(&format!(
+        r"
+        $ {OWNED}
+        $ printf 'addauth digest app:word\nimport %s /back\n' $TMP/own | zkctl batch
+        zkctl: /back: 2 created, 0 changed, 0 deleted
+        $ zkctl stat /back --format '{{aversion}}'
+        0
+        "
+    ));
+}

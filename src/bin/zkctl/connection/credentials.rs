@@ -1,9 +1,36 @@
-//! The lines of `--auth-file` and of `$ZKCTL_AUTH`.
+//! The lines of `--auth-file` and of `$ZKCTL_AUTH`, and the logins of `addauth`.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use zookeeper_blocking::{Acl, ClientBuilder, Permissions, Sasl, Secret};
 
 use crate::failure::Failure;
 use crate::login_hints;
+
+/// The schemes and credentials that `addauth` has added to a session. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AddedLogins(Arc<Mutex<Vec<(String, Secret)>>>);
+
+impl AddedLogins {
+    pub(crate) fn push(&self, scheme: &str, credential: &str) {
+        self.0.lock().push((scheme.to_owned(), credential.into()));
+    }
+
+    pub(super) fn add_to(&self, builder: ClientBuilder) -> ClientBuilder {
+        let logins = self.0.lock().clone();
+        logins.into_iter().fold(builder, |builder, (scheme, secret)| builder.auth(scheme, secret))
+    }
+
+    /// Returns the ids by which ACLs name the `digest` logins.
+    pub(super) fn digest_ids(&self) -> Vec<String> {
+        let logins = self.0.lock();
+        let digests = logins.iter().filter(|(scheme, _)| scheme == "digest");
+        digests
+            .filter_map(|(_, secret)| digest_id(std::str::from_utf8(secret.expose()).ok()?))
+            .collect()
+    }
+}
 
 /// The schemes that mean the same for all servers. A server's plugins may add others.
 const STANDARD_SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
@@ -47,8 +74,12 @@ pub(super) fn digest_ids(text: &str) -> Vec<String> {
         .lines()
         .filter_map(|line| split(line.trim()))
         .filter(|(scheme, _)| *scheme == "digest");
-    let id = |(user, password)| Acl::digest(user, password, Permissions::ALL).id;
-    digests.filter_map(|(_, credential)| credential.split_once(':')).map(id).collect()
+    digests.filter_map(|(_, credential)| digest_id(credential)).collect()
+}
+
+fn digest_id(credential: &str) -> Option<String> {
+    let (user, password) = credential.split_once(':')?;
+    Some(Acl::digest(user, password, Permissions::ALL).id)
 }
 
 /// Splits `SCHEME:CREDENTIALS`, or `[addauth] SCHEME CREDENTIALS` as in zkCli.sh.

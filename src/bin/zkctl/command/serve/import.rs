@@ -62,7 +62,7 @@ pub(super) fn snapshot(
     private.connection =
         parse(&["--connect", &server.connect_string(), "--auth-file", "/dev/null"])?;
     private.connection.max_buffer = settings.max_buffer;
-    private.client()?.add_auth("digest", format!("import:{password}"))?;
+    private.add_auth("digest", &format!("import:{password}"))?;
     let imported = args.files.iter().try_for_each(|file| args.command(file)?.run(&private));
     private.close();
     private.end(imported)?;

@@ -110,7 +110,7 @@ impl Login {
         }
     }
 
-    /// An address is no login. The hash is unknown after `addauth` in a script.
+    /// An address is no login. The hash is unknown for credentials without a colon.
     fn has_logged_in_as(&self, entry: &Acl) -> bool {
         let knows_hash = self.digests.iter().any(|id| digest_user(id) == digest_user(&entry.id));
         let by = if knows_hash { DigestMatch::UserAndHash } else { DigestMatch::User };

@@ -93,7 +93,7 @@ fn requests<'n>(
 }
 
 /// Whether the answer is not older than what the walk saw: a helper's server may lag behind. A
-/// helper may also have fewer credentials, after `addauth` in the shell.
+/// helper may also connect from another address, and so have fewer rights.
 fn is_current(answer: &AclReply, walked: &Stat) -> bool {
     answer.as_ref().is_ok_and(|(acl, stat)| {
         stat.czxid == walked.czxid && stat.aversion >= walked.aversion && !has_hidden_hash(acl)
