@@ -164,3 +164,16 @@ fn acl_is_not_widened_for_an_owner_who_has_logged_in_with_addauth() {
         "
     ));
 }
+
+#[test]
+fn acl_is_not_widened_for_the_super_user() {
+    Terminal::new().shows(&format!(
+        "
+        $ {OWNED}
+        $ ZKCTL_AUTH=digest:super:test zkctl import $TMP/own /back
+        zkctl: /back: 2 created, 0 changed, 0 deleted
+        $ zkctl stat /back --format '{{aversion}}'
+        0
+        "
+    ));
+}

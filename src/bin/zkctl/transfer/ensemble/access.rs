@@ -51,6 +51,9 @@ impl Access {
             return Ok(true);
         }
         let login = self.login()?;
+        if login.is_super_user() {
+            return Ok(true);
+        }
         let applies =
             |entry: &&Acl| matches!(&*entry.scheme, "world" | "auth") || login.has(entry, by);
         let is_granted = |needed: &Permissions| {
@@ -99,6 +102,13 @@ impl Access {
 }
 
 impl Login {
+    /// Servers check no ACL for a client that has an identity of this scheme.
+    ///
+    /// Source: ZooKeeper `ZooKeeperServer.checkACL`.
+    fn is_super_user(&self) -> bool {
+        self.identities.iter().any(|(scheme, _)| scheme == "super")
+    }
+
     fn has(&self, entry: &Acl, by: DigestMatch) -> bool {
         let is_seen = |user: &str| {
             self.identities.iter().any(|(scheme, seen)| *scheme == entry.scheme && seen == user)
