@@ -1,9 +1,11 @@
 //! A copy leaves no ACL wider than that of its source.
 
+use std::net::{Ipv6Addr, SocketAddr};
 use std::process::Stdio;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use zookeeper_blocking::testing::{Ensemble, Release};
 use zookeeper_blocking::{Acl, Client};
 
 use super::proxy_for;
@@ -174,6 +176,26 @@ fn acl_is_not_widened_for_the_super_user() {
         zkctl: /back: 2 created, 0 changed, 0 deleted
         $ zkctl stat /back --format '{{aversion}}'
         0
+        "
+    ));
+}
+
+#[test]
+#[ignore = "needs IPv6 on loopback; use scripts/test"]
+fn refused_entry_for_an_ipv6_address_is_named() {
+    let address = SocketAddr::from((Ipv6Addr::LOCALHOST, 0));
+    let server = Ensemble::builder().release(Release::V3_8_0).addresses([address]).start();
+    let server = server.expect("a port of ::1");
+    Terminal::on(server.connect_string()).shows(&format!(
+        "
+        $ {OWNED}
+        $ zkctl import $TMP/own /back
+        zkctl: create /back: [..]; the copy has added ip:0:0:0:0:0:0:0:1:cdrwa to the ACL for its own writes, and older servers refuse IPv6 addresses: connect over IPv4, or log in as a user whom the ACL allows to write, or as the super user
+        zkctl: /back: 0 created, 0 changed, 0 deleted
+        [125]
+        $ zkctl create /old && zkctl cp -rf @$TMP/own /old 2>&1 | grep set_acl
+        /old
+        zkctl: set_acl /old: [..]; the copy has added ip:0:0:0:0:0:0:0:1:cdrwa [..]
         "
     ));
 }

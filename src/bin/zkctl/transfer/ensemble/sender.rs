@@ -210,7 +210,7 @@ impl BatchWriter {
 
     /// The command's context belongs to another thread.
     fn report(&mut self, error: Error) {
-        let exit_code = Failure::from(error).report();
+        let exit_code = self.widened.explain(error).report();
         self.outcome.exit_code.get_or_insert(exit_code);
     }
 }

@@ -4,6 +4,7 @@
 //! cannot be reached, does that wait for the next run.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub(super) struct WidenedNodes {
     client: Client,
     /// The ACL that each node is to get.
     nodes: Mutex<BTreeMap<String, Vec<Acl>>>,
+    /// The entry that widens them.
+    entry: OnceLock<Acl>,
     /// Held while nodes are written.
     writing: Mutex<()>,
     /// A signal has arrived: the copy ends as soon as a later run can continue it.
@@ -36,6 +39,7 @@ impl WidenedNodes {
         Self {
             client: ensemble.client.with_timeout(ensemble.connection.timeout().min(REPLY_TIMEOUT)),
             nodes: Mutex::default(),
+            entry: OnceLock::new(),
             writing: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
@@ -66,6 +70,31 @@ impl WidenedNodes {
         }
         all.extend(nodes);
         Some(writing)
+    }
+
+    /// Notes the entry that widens the nodes, which is the same for all of them.
+    pub(super) fn note_entry(&self, entry: &Acl) {
+        self.entry.get_or_init(|| entry.clone());
+    }
+
+    /// Converts the error of a write, and names the added entry if that may be the cause. Only an
+    /// IPv6 address can be, because all servers accept an IPv4 address.
+    pub(super) fn explain(&self, error: Error) -> Failure {
+        let is_widened = error.at().is_some_and(|at| self.nodes.lock().contains_key(&*at.path));
+        let is_invalid = error.code() == Some(Code::InvalidAcl);
+        let failure = Failure::from(error);
+        match self.entry.get() {
+            Some(entry) if is_invalid && is_widened && entry.id.contains(':') => Failure::Refused {
+                code: failure.exit_code(),
+                why: format!(
+                    "{}; the copy has added {entry} to the ACL for its own writes, and older servers \
+                     refuse IPv6 addresses: connect over IPv4, or log in as a user whom the ACL \
+                     allows to write, or as the super user",
+                    failure.message().unwrap_or_default()
+                ),
+            },
+            _ => failure,
+        }
     }
 
     /// For a node that somebody else has created first.

@@ -158,9 +158,8 @@ impl<'a> TreeWriter<'a> {
             return Ok(None);
         }
         let wider = self.access.widened(acl)?;
-        if wider == *acl {
-            return Ok(None);
-        }
+        let Some(entry) = wider.get(acl.len()) else { return Ok(None) };
+        self.widened.note_entry(entry);
         *is_widened = true;
         self.sender.batch.widened.push((place(self.root, path), acl.clone()));
         Ok(Some(wider))
