@@ -225,3 +225,17 @@ fn added_watch_prints_changes_while_the_next_lines_run() {
         ",
     );
 }
+
+#[test]
+fn misspelt_modes_of_watches_get_a_warning() {
+    Terminal::new().shows(
+        r"
+        $ printf 'addWatch -m %s /a\n' persistent PERSISTENT_RECURSIVE PERSISTANT | zkctl zkcli
+        zkctl: the mode PERSISTANT is neither PERSISTENT nor PERSISTENT_RECURSIVE, so the watch is recursive
+        $ zkctl addWatch -m PERSISTANT --restart /a -- true
+        zkctl: the mode PERSISTANT is neither [..]
+        $ printf 'printwatches %s\n' on off ON | zkctl zkcli
+        zkctl: printwatches ON is neither on nor off, so it means off
+        ",
+    );
+}

@@ -56,7 +56,13 @@ impl Watches {
         }
     }
 
-    pub(super) fn set_quiet(&self, is_quiet: bool) {
-        self.is_quiet.store(is_quiet, Ordering::Relaxed);
+    /// Any other word than `on` turns the output off, as in zkCli.sh.
+    pub(super) fn switch_printing(&self, context: &Context, switch: &str) -> Result<(), Failure> {
+        self.is_quiet.store(switch != "on", Ordering::Relaxed);
+        if matches!(switch, "on" | "off") {
+            return Ok(());
+        }
+        let switch = switch.escape_debug();
+        context.note(format_args!("printwatches {switch} is neither on nor off, so it means off"))
     }
 }
