@@ -196,3 +196,16 @@ fn advice_names_options_instead_of_rust_types() {
         ",
     );
 }
+
+#[test]
+fn help_says_when_a_quota_warns_and_what_removing_a_barrier_deletes() {
+    Terminal::new().shows(
+        r"
+        $ zkctl quota --help | tr -s '\n ' ' ' | grep -o -e 'only if it runs with enforceQuota=true' -e 'switches off the soft limit'
+        only if it runs with enforceQuota=true
+        switches off the soft limit
+        $ zkctl barrier remove --help | tr -s '\n ' ' ' | grep -o 'deletes any node'
+        deletes any node
+        ",
+    );
+}
