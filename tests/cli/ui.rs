@@ -309,3 +309,36 @@ fn servers_that_are_not_asked_are_counted() {
     screen.shows_part("standalone");
     screen.shows_part("│only 1 of 3 servers asked: the configuration has no client address");
 }
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn contenders_stand_in_the_order_of_their_turns_and_other_nodes_by_name() {
+    let terminal = Terminal::new();
+    terminal.shows("$ for name in z__lock__ y-latch- x__READ__ entry-900- entry-100-; do zkctl create -p -s /l/$name; done >/dev/null");
+    let screen = Screen::open(&terminal, 24, "zkctl ui /l");
+    screen.shows(
+        "
+        ...
+        │    entry-100-0000000004 [..]
+        │    entry-900-0000000003 [..]
+        │    z__lock__0000000000 [..]
+        │    y-latch-0000000001 [..]
+        │    x__READ__0000000002 [..]
+        ...
+        ",
+    );
+    screen.press("End Up");
+    screen.shows_part("┌ /l/y-latch-0000000001 ─");
+    terminal.shows("$ zkctl rm /l/z__lock__0000000000 && zkctl create -s /l/a__lock__ >/dev/null");
+    screen.shows(
+        "
+        ┌ [..]┌ /l/y-latch-0000000001 ─[..]
+        ...
+        │    entry-900-0000000003 [..]
+        │    y-latch-0000000001 [..]
+        │    x__READ__0000000002 [..]
+        │    a__lock__0000000005 [..]
+        ...
+        ",
+    );
+}

@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::{Stat, path};
 
+use super::order::{self, walk_order};
+
 /// The visible rows of the tree. There is always at least one row, the root.
 pub(super) struct Tree {
-    /// In the order of a walk: each node before its children, siblings sorted by name.
+    /// In the order of a walk: each node before its children, siblings [sorted](order).
     rows: Vec<TreeRow>,
     selected: usize,
     /// The first row on the screen.
@@ -130,7 +132,7 @@ impl Tree {
     /// Updates the children of a node, and highlights the new children.
     pub(super) fn set_children(&mut self, parent: &str, mut names: Vec<String>) {
         let Ok(at) = self.find(parent) else { return };
-        names.sort_unstable();
+        order::sort(&mut names);
         self.change(|rows| {
             let end = subtree_end(rows, at);
             let Some(row) = rows.get_mut(at).filter(|row| row.is_open) else { return };
@@ -218,11 +220,6 @@ fn subtree_end(rows: &[TreeRow], at: usize) -> usize {
 fn is_below(path: &str, root: &str) -> bool {
     path.strip_prefix(root.trim_end_matches('/'))
         .is_some_and(|rest| rest.len() > 1 && rest.starts_with('/'))
-}
-
-/// The order of a walk: `/a/b` comes before `/a-b`, unlike in a comparison of the strings.
-fn walk_order(one: &str, other: &str) -> std::cmp::Ordering {
-    one.split('/').cmp(other.split('/'))
 }
 
 #[cfg(test)]
