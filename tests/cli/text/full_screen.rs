@@ -40,3 +40,39 @@ fn control_characters_and_long_acls_are_shown() {
     screen.press("Tab a");
     screen.shows_part("││world:anyone:cdrwa");
 }
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn no_value_is_cut_without_a_mark() {
+    let terminal = Terminal::new();
+    let name = format!("/a/{}-end", "日".repeat(30));
+    create(&terminal, &[(&format!("{name}/child"), "")]);
+    terminal
+        .shows("$ seq 99 | zkctl set /a - && zkctl acl set /a world:anyone:cdrwa,ip:10.0.0.0/8:r");
+    let screen = Screen::open(&terminal, 24, "stty cols 60; zkctl ui /a");
+    screen.shows(
+        "
+        ┌ 127.0.0.1:[..]… ┐┌ /a ─[..]
+        │▾ /a                  ││1 [..]
+        │  ▸ …日日日日日-end 1 ││2 [..]
+        ...
+        │                      │└ … ─[..]
+        ...
+        │                      ││created  20[..]Z [..]
+        │                      ││         by 0x[..] │
+        │                      ││changed  20[..]Z [..]
+        │                      ││         by 0x[..] │
+        │                      ││acl      world:anyone:cdrwa, ip:1…│
+        ...
+        │127.0.0.1:[..]…│
+        ...
+        ",
+    );
+    screen.press("Down d");
+    screen.shows_part("日日-end ─┐");
+    screen.shows_part("日日…\n");
+    screen.press("Escape");
+    screen.shows_part("nothing was written");
+    screen.press("n x y z");
+    screen.shows_part("日日-end: xyz_");
+}

@@ -96,20 +96,22 @@ impl NodePane {
         text.replace('\t', "    ")
     }
 
-    /// Returns the metadata as names and values. `address` is the address of the owner's client.
-    pub(super) fn metadata(&self, address: Option<&str>) -> Vec<(&'static str, String)> {
+    /// Returns the metadata as names and values. A value has several parts if it may take several
+    /// rows. `address` is the address of the owner's client.
+    pub(super) fn metadata(&self, address: Option<&str>) -> Vec<(&'static str, Vec<String>)> {
         let Some(stat) = &self.stat else { return Vec::new() };
         let mut metadata = vec![
-            ("version", format!("{}, {} bytes", stat.version, stat.data_length)),
-            ("children", format!("{}, version {}", stat.num_children, stat.cversion)),
-            ("created", format!("{} by {:#x}", time(stat.ctime_ms), stat.czxid)),
-            ("changed", format!("{} by {:#x}", time(stat.mtime_ms), stat.mzxid)),
+            ("version", vec![format!("{}, {} bytes", stat.version, stat.data_length)]),
+            ("children", vec![format!("{}, version {}", stat.num_children, stat.cversion)]),
+            ("created", vec![time(stat.ctime_ms), format!("by {:#x}", stat.czxid)]),
+            ("changed", vec![time(stat.mtime_ms), format!("by {:#x}", stat.mzxid)]),
         ];
         let acl: Vec<String> = self.acl.iter().map(ToString::to_string).collect();
-        metadata.push(("acl", acl.join(", ")));
+        metadata.push(("acl", vec![acl.join(", ")]));
         if stat.is_ephemeral() {
             let address = address.unwrap_or("(looking for its address)");
-            metadata.push(("owner", format!("{:#x} at {address}", stat.ephemeral_owner)));
+            let session = format!("{:#x}", stat.ephemeral_owner);
+            metadata.push(("owner", vec![session, format!("at {address}")]));
         }
         metadata
     }

@@ -93,6 +93,11 @@ impl Pager {
         }
     }
 
+    /// Whether rows follow those of the last [`window`](Self::window).
+    pub(super) fn has_more_rows(&self) -> bool {
+        self.first_visible() + self.height < self.rows.len()
+    }
+
     /// The rows on the screen.
     pub(super) fn window(&mut self, height: usize) -> Vec<&str> {
         self.height = height;
