@@ -17,6 +17,7 @@ mod help;
 mod interactive;
 mod interrupted;
 mod keeper;
+mod kill_after;
 mod large_nodes;
 mod lines;
 mod lock_faults;
