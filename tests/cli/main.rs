@@ -18,6 +18,7 @@ mod interactive;
 mod interrupted;
 mod keeper;
 mod kill_after;
+mod kill_all;
 mod large_nodes;
 mod lines;
 mod lock_faults;

@@ -1,0 +1,365 @@
+//! `--kill-all`: no descendant of a command outlives its lock.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use crate::support::proxy::Proxy;
+use crate::support::wait::eventually;
+use crate::terminal::Terminal;
+
+/// `sh work NAME` runs until it is killed, and has a shared lock on the file `alive` meanwhile.
+const WORK: &str = r#"
+exec 9>alive; flock -s 9
+[ $1 != ignores-term ] || trap '' TERM INT QUIT
+touch started/$1
+sleep 300
+"#;
+
+/// Starts work that has escaped in each way, and then runs the line `$event`.
+const JOB: &str = r#"
+sh ../work background &
+sh ../work ignores-term &
+setsid -f sh ../work daemon
+env -i setsid -f sh ../work cleared-daemon
+bash -c 'set -m; sh ../work job-control &'
+setsid -f sh -c 'timeout 300 sh ../work step-of-daemon; :'
+until [ $(ls started | wc -l) = 6 ]; do sleep .05; done
+eval "$event"
+for _ in $(seq 300); do sleep 1; done
+"#;
+
+/// `run EVENT ARGUMENT...` runs the job with these arguments of zkctl. It prints the exit code, and
+/// whether any work is left. In an event, `$zkctl` is the pid of zkctl.
+const RUN: &str = r#"
+run() {
+    cd $(mktemp -d -p $home); mkdir started
+    event=$1 bash -c 'zkctl=$$ exec zkctl "$@"' - "${@:2}" -- sh ../job >/dev/null 2>&1
+    code=$?
+    # Only the subreaper may end the work after zkctl has ended.
+    [[ $1 != *'-KILL $zkctl' && $1 != *'-KILL -$zkctl' ]] || flock -w 30 alive true
+    echo $code $(flock -n alive echo ended || echo left)
+}
+"#;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Stdin {
+    Null,
+    Terminal,
+}
+
+/// A directory with the scripts, which every user may write.
+struct Home(PathBuf);
+
+impl Home {
+    fn new(main: &str) -> Self {
+        let path = PathBuf::from(format!("/tmp/zkctl-kill-all-{:016x}", fastrand::u64(..)));
+        fs::create_dir(&path).expect("a new directory");
+        fs::set_permissions(&path, Permissions::from_mode(0o777)).expect("our own directory");
+        // Another user may be unable to reach the build's directory, but inherits the open file.
+        std::os::unix::fs::symlink("/proc/self/fd/6", path.join("zkctl")).expect("a new name");
+        let main = format!("cd {0}; home={0}; PATH={0}:$PATH\n{RUN}\n{main}\n", path.display());
+        for (name, text) in [("work", WORK), ("job", JOB), ("main", &main)] {
+            fs::write(path.join(name), text).expect("our own directory");
+        }
+        Self(path)
+    }
+
+    /// Runs the script `main` after the words `prefix`, and compares its stdout.
+    #[track_caller]
+    fn shows(&self, terminal: &Terminal, prefix: &str, stdin: Stdin, expected: &str) {
+        let main =
+            format!("{prefix} bash {}/main 6<$(type -p zkctl) 2>/dev/null", self.0.display());
+        let line = match stdin {
+            Stdin::Null => format!("setsid -w {main}"),
+            Stdin::Terminal => {
+                format!(r"SHELL=/bin/bash script -qec '{main}' /dev/null </dev/null | tr -d '\r'")
+            }
+        };
+        terminal.shows(&format!("$ {line}\n{expected}"));
+    }
+}
+
+impl Drop for Home {
+    fn drop(&mut self) {
+        // It only takes space if it stays.
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
+
+/// Returns the words before a command that make it run without privileges.
+fn unprivileged() -> &'static str {
+    let is_root = Path::new("/proc/self").metadata().expect("it is Linux").uid() == 0;
+    if is_root { AS_NOBODY } else { "" }
+}
+
+/// Calls `test` as this user and without privileges, and with and without a terminal.
+fn with_each_launcher(test: impl Fn(&str, Stdin) + Sync) {
+    let test = &test;
+    thread::scope(|scope| {
+        for stdin in [Stdin::Null, Stdin::Terminal] {
+            scope.spawn(move || test("", stdin));
+            scope.spawn(move || test(unprivileged(), stdin));
+        }
+    });
+}
+
+fn check(main: &str, expected: &str) {
+    with_each_launcher(|prefix, stdin| {
+        Home::new(main).shows(&Terminal::new(), prefix, stdin, expected)
+    });
+}
+
+#[track_caller]
+fn check_without_terminal(main: &str, expected: &str) {
+    Home::new(main).shows(&Terminal::new(), unprivileged(), Stdin::Null, expected);
+}
+
+const LOCK: &str = "lock --kill-all --kill-after 100ms /l";
+
+#[test]
+fn nothing_is_left_after_a_loss_a_signal_or_an_exit() {
+    let events = [
+        ("zkctl rm $ZKCTL_LOCK_NODE", 124),
+        ("kill -TERM $zkctl", 143),
+        ("kill -HUP $zkctl", 129),
+        ("kill -KILL $$", 137),
+        ("exit 7", 7),
+        // The last one, because the lock stays until its session expires.
+        ("kill -KILL $zkctl", 137),
+    ];
+    let main = events.map(|(event, _)| format!("run '{event}' {LOCK}"));
+    check(&main.join("\n"), &events.map(|(_, code)| format!("{code} ended")).join("\n"));
+}
+
+#[test]
+fn nothing_is_left_after_sigkill_for_the_group_of_zkctl() {
+    check(&format!("set -m; run 'kill -KILL -$zkctl' {LOCK}"), "137 ended");
+}
+
+#[test]
+fn elect_and_queue_take_have_the_flag_too() {
+    let main = "
+        zkctl queue put /q item
+        run 'exit 7' elect --kill-all --kill-after 100ms /e
+        run 'kill -TERM $zkctl' queue take --kill-all --kill-after 100ms /q
+        zkctl queue take --kill-all /q -- cat; echo \" $?\"";
+    check_without_terminal(main, "7 ended\n143 ended\nitem 0");
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn outage_ends_all_work_before_the_next_holder_begins_even_if_the_command_has_exited() {
+    let check_outage = |event: &str| {
+        let terminal = Terminal::new();
+        let proxy = Proxy::start(terminal.chroot.server().address());
+        let connect = proxy.connect_string() + terminal.chroot.path();
+        let home = Home::new(&format!(
+            "run '{event}' -z {connect} lock --kill-all --kill-after 1h /l &
+            until [ -e ready ]; do sleep .1; done
+            zkctl lock /l -- flock -n tmp.*/alive echo alone >next; wait; cat next"
+        ));
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let ready = home.0.join("ready");
+                eventually("all work runs", Duration::from_secs(60), || ready.exists());
+                proxy.black_hole();
+            });
+            home.shows(&terminal, unprivileged(), Stdin::Null, "124 ended\nalone");
+        });
+    };
+    thread::scope(|scope| {
+        for event in ["touch ../ready", "touch ../ready; exit"] {
+            scope.spawn(move || check_outage(event));
+        }
+    });
+}
+
+/// Waits until the command's first process, `$$`, has been reaped.
+const AFTER_EXIT: &str = "while kill -0 $$ 2>/dev/null; do sleep .05; done";
+
+#[test]
+fn work_that_is_left_may_end_by_itself_while_the_lock_is_held() {
+    let main = format!(
+        "zkctl lock --kill-all --kill-after 1h /l -c '({AFTER_EXIT}; zkctl ls /l | wc -l) & exit 3' 2>&1
+        echo $?"
+    );
+    check(&main, "1\n3");
+}
+
+#[test]
+fn work_that_does_not_end_gets_sigterm_and_is_named() {
+    let main = "zkctl lock --kill-all --kill-after 100ms /l -c 'sleep 300 &
+            until grep -q sleep /proc/$!/comm; do :; done; echo $! >pid' 2>&1 | sed s/$(
+            until [ -s pid ]; do sleep .05; done; cat pid)/N/";
+    check(main, "zkctl: the command has exited, so --kill-all has stopped sleep (pid N)");
+}
+
+#[test]
+fn signal_or_loss_ends_the_wait_for_the_work_that_is_left() {
+    let main = format!(
+        r#"for event in 'kill -TERM $zkctl' 'kill -INT $zkctl' 'zkctl rm $ZKCTL_LOCK_NODE'; do
+            # On a terminal, zkctl ignores SIGINT until it knows of the exit, so the event is repeated.
+            job='setsid -f sleep 3000; ({AFTER_EXIT}
+                exec env --default-signal=INT sh -c "while sleep .2; do $0; sleep 1; done") & exit 3'
+            bash -c 'zkctl=$$ exec zkctl "$@"' - lock --kill-all --kill-after 1h /l -- sh -c "$job" "$event"
+            echo $?
+        done"#
+    );
+    check(&main, "3\n3\n124");
+}
+
+#[test]
+fn daemon_gets_sigterm_and_its_clean_up_only_the_final_sigkill() {
+    let main = r#"
+        cat >daemon <<'END'
+        trap 'timeout 60 sh -c "sleep .3; zkctl ls /l | wc -l" & exit' TERM
+        sleep 300 & until grep -q sleep /proc/$!/comm; do :; done
+        kill -TERM $1; wait
+END
+        zkctl lock --kill-all --kill-after 1h /l -c 'setsid -f sh daemon $PPID; exec sleep 300'
+        echo $?"#;
+    check(main, "1\n143");
+}
+
+#[test]
+fn signals_for_the_parent_of_the_command_reach_the_command() {
+    let main = r#"
+        for signal in HUP TERM USR1; do
+            zkctl lock --kill-all /l -- bash -c "trap 'echo $signal; exit 3' $signal
+                kill -$signal \$PPID; for _ in {1..600}; do sleep .1; done"
+            echo $?
+        done"#;
+    check(main, "HUP\n3\nTERM\n3\nUSR1\n3");
+}
+
+#[test]
+fn command_has_the_same_streams_and_ignored_signals_as_without_the_flag() {
+    let main = r#"
+        show='ls /proc/$$/fd/; readlink /proc/$$/fd/[027]; grep -E "^Sig(Ign|Blk)" /proc/self/status
+            set -- $(cat /proc/$$/stat); [ $5 = $$ ] && echo own group; echo terminal $7 $8'
+        trap '' HUP; exec 7<work
+        zkctl lock /l -c "$show" >plain; zkctl lock --kill-all /l -c "$show" >all
+        diff plain all && grep -c SigIgn all
+        zkctl lock --kill-all /l -- ./missing 2>&1; echo $?"#;
+    check(main, "1\nzkctl: ./missing: No such file or directory (os error 2)\n127");
+}
+
+#[test]
+fn orphans_are_reaped_while_the_command_runs() {
+    let main = "zkctl lock --kill-all /l -c 'pid=$(true & echo $!)
+        for _ in $(seq 600); do [ -e /proc/$pid ] || exec echo reaped; sleep .1; done'";
+    check_without_terminal(main, "reaped");
+}
+
+#[test]
+fn zkctl_ends_what_it_can_find_if_the_subreaper_is_killed() {
+    let main = "
+        mkdir started
+        zkctl lock --kill-all /l -c 'setsid -f sh work daemon; env -i sh work cleared & sh work last &
+            until [ $(ls started | wc -l) = 3 ]; do sleep .05; done; kill -KILL $PPID; sleep 300' 2>&1
+        echo $? $(flock -n alive echo ended)";
+    let note = "zkctl: the helper process of --kill-all was killed, [..] may have missed [..]";
+    check_without_terminal(main, &format!("{note}\n137 ended"));
+}
+
+#[test]
+#[ignore = "needs Python; use scripts/test"]
+fn process_whose_main_thread_has_exited_is_ended_too() {
+    let main = r#"
+        cat >threads.py <<'END'
+import ctypes, threading, time
+threading.Thread(target=time.sleep, args=[300]).start()
+ctypes.CDLL(None).pthread_exit(None)
+END
+        zkctl lock --kill-all --kill-after 100ms /l -c 'exec 9>alive; flock 9; setsid python3 threads.py &
+            until grep -q "^State:.Z" /proc/$!/status; do sleep .05; done' 2>&1
+        echo $? $(flock -n alive echo ended)"#;
+    let note = "zkctl: the command has exited, so --kill-all has stopped python3 (pid [..])";
+    Home::new(main).shows(&Terminal::new(), "", Stdin::Null, &format!("{note}\n0 ended"));
+}
+
+/// Without the capability `kill`, root may signal only its own processes.
+#[test]
+#[ignore = "needs root; use scripts/test"]
+fn process_that_zkctl_may_not_signal_is_named_and_awaited_only_if_it_is_the_first() {
+    let main = format!(
+        r#"
+        without_kill='setpriv --bounding-set -kill --inh-caps -kill'
+        $without_kill zkctl lock --kill-all --kill-after 1h /l -c '{AS_NOBODY} sleep 300 >/dev/null 2>&1 &
+            until grep -q sleep /proc/$!/comm; do :; done; echo $! >pid; exit 3' 2>&1
+        echo $?; kill $(cat pid)
+        $without_kill zkctl lock --kill-all /l -- {AS_NOBODY} sh -c 'zkctl rm $ZKCTL_LOCK_NODE
+            until [ -s notes ]; do sleep .05; done; echo last' 2>notes
+        echo $?; cat notes"#
+    );
+    let expected = "\
+zkctl: --kill-all could not end sleep (pid [..]), which zkctl may not signal
+3
+last
+124
+zkctl: --kill-all could not end sh (pid [..], which zkctl may not signal
+zkctl: /l: lost[..]";
+    Home::new(&main).shows(&Terminal::new(), "", Stdin::Null, expected);
+}
+
+#[test]
+#[ignore = "needs root; use scripts/test"]
+fn work_behind_su_ends_without_a_terminal() {
+    let main = r#"
+        mkdir -m 777 started; touch alive; chmod 666 alive
+        zkctl lock --kill-all /l -c '(until [ -e started/su ]; do sleep .05; done; zkctl rm $ZKCTL_LOCK_NODE) &
+            su -s /bin/sh nobody -c "sh work su | cat"; echo next step'
+        echo $? $(flock -n alive echo ended)"#;
+    Home::new(main).shows(&Terminal::new(), "", Stdin::Null, "124 ended");
+}
+
+/// Nobody could resume a stopped zkctl that leads its session, so the terminal must not stop it.
+#[test]
+fn ctrl_z_does_not_stop_a_zkctl_that_leads_its_session() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; echo 'touch ready; read -r line; echo "got $line"' >job
+        $ cd $TMP; (until [ -e ready ]; do sleep .05; done; printf '\032line\n') | timeout -s KILL 60 script -qec 'exec zkctl lock --kill-all /l -- sh job' /dev/null | grep -o 'got line'
+        got line
+        "#,
+    );
+}
+
+#[test]
+fn flag_is_refused_before_the_lock_is_taken_where_it_cannot_work() {
+    Terminal::new().shows(
+        "
+        $ zkctl lock --kill-all --on-suspend pause /l -- echo ran
+        zkctl: --kill-all cannot be used: --on-suspend pause cannot pause all descendants
+        [2]
+        $ ZKCTL_TEST_PS=/bin/ps zkctl elect --kill-all /l -- echo ran
+        zkctl: --kill-all cannot be used: it needs Linux
+        [2]
+        $ ZKCTL_TEST_PS=/bin/ps zkctl queue take --kill-all /l -- echo ran
+        zkctl: --kill-all cannot be used: it needs Linux
+        [2]
+        $ zkctl exists /l
+        [1]
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs user namespaces; use scripts/test"]
+fn flag_is_refused_without_its_own_proc() {
+    Terminal::new().shows(
+        "
+        $ unshare -rm sh -c 'mount -t tmpfs none /proc; zkctl lock --kill-all /l -- echo ran'
+        zkctl: --kill-all cannot be used: it needs a /proc that lists zkctl's own processes
+        [2]
+        $ unshare -rpf zkctl lock --kill-all /l -- echo ran
+        zkctl: --kill-all cannot be used: it needs a /proc that lists zkctl's own processes
+        [2]
+        ",
+    );
+}
