@@ -198,6 +198,18 @@ fn advice_names_options_instead_of_rust_types() {
 }
 
 #[test]
+fn help_of_lock_begins_with_an_example_and_has_the_details_after_the_options() {
+    Terminal::new().shows(
+        "
+        $ zkctl lock --help | grep -oE '^(Example: .*|Options:|Without --kill-all, this work)'
+        Example: zkctl lock --kill-all /locks/backup -- ./backup.sh
+        Options:
+        Without --kill-all, this work
+        ",
+    );
+}
+
+#[test]
 fn help_says_when_a_quota_warns_and_what_removing_a_barrier_deletes() {
     Terminal::new().shows(
         r"
