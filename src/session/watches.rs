@@ -189,14 +189,16 @@ impl<W> Watches<W> {
         Some((watcher.kind, &watcher.sink))
     }
 
-    /// Removes a watcher, and leaves the server's watch as it is.
-    pub(crate) fn discard(&mut self, path: &str, id: WatchId) {
-        let Some(entry) = self.entries.get_mut(path) else { return };
-        let Some(removed) = entry.watchers.remove(id.0) else { return };
+    /// Removes a one-shot watcher, and leaves its watch on the server. But a persistent watch never
+    /// ends by itself, so if its removal has waited for this watcher, that removal is returned.
+    pub(crate) fn discard(&mut self, path: &str, id: WatchId) -> ServerRepair {
+        let Some(entry) = self.entries.get_mut(path) else { return ServerRepair::Nothing };
+        let Some(removed) = entry.watchers.remove(id.0) else { return ServerRepair::Nothing };
         self.count.remove(removed.kind);
         if entry.is_unused() {
-            self.entries.remove(path);
+            entry.has_unneeded_watches = entry.requested.any();
         }
+        self.remove_entry_if_unused(path)
     }
 
     /// Removes a watcher, and returns it with what must be done on the server.

@@ -14,7 +14,7 @@ use zookeeper_blocking::recipes::{
     ReentrantLock, Semaphore, WriteLock,
 };
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Client, Loss, Result, Version};
+use zookeeper_blocking::{Client, Loss, Result, Version, WatchMode};
 
 use super::env::{HOUR, PROMPTLY, TestEnv, lock, ms, patience, promptly};
 use crate::in_virtual_time;
@@ -289,19 +289,39 @@ fn guard_that_is_dropped_before_its_watch_is_set_leaves_no_watch() {
 }
 
 #[test]
-fn polled_guard_sets_its_watch_again_every_20_s() {
+fn persistent_watch_on_the_node_of_a_polled_guard_is_removed_from_the_server() {
+    for mode in [WatchMode::Persistent, WatchMode::Recursive] {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let client = env.client();
+            let guard = lock(&client).acquire().expect("free");
+            let watch = client.add_watch(guard.path(), mode).expect("set");
+            assert!(guard.is_held());
+            sleep(PROMPTLY);
+            drop(watch);
+            drop(guard);
+            sleep(PROMPTLY);
+            assert_eq!(env.zk.watches(), []);
+        });
+    }
+}
+
+#[test]
+fn polled_guard_sets_its_watch_again_every_20_s_and_removes_none() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let proxy = env.proxy();
-        let guard = lock(&quiet_client(&env, &proxy)).acquire().expect("free");
+        let client = quiet_client(&env, &proxy);
+        let guard = lock(&client).acquire().expect("free");
         let sent = sent_for(&proxy, || {
             let end = Instant::now() + ms(50_000);
             while Instant::now() < end {
                 assert!(guard.is_held());
                 sleep(ms(100));
             }
+            guard.release().expect("held");
         });
-        assert_eq!(sent.ops, [(op::GET_CHILDREN2, 3)].into());
+        assert_eq!(sent.ops, [(op::DELETE, 1), (op::GET_CHILDREN2, 3)].into());
     });
 }
 

@@ -40,7 +40,7 @@ fn removal_covers_the_reads_in_flight() {
     let (mut fixture, watcher, _reads) = reading_twice();
     fixture.reply(1, 0, &[]);
     watcher.mark_removed();
-    fixture.io.remove_shared_watcher(&watcher);
+    fixture.io.remove_shared_watcher(&watcher, Instant::now());
     fixture.reply(2, 0, &[]);
     assert_eq!(fixture.shared.watch_count(), 0);
     assert!(fixture.wrote().is_empty(), "the removal is local");
