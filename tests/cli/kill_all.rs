@@ -202,15 +202,15 @@ fn work_that_does_not_end_gets_sigterm_and_is_named() {
 #[test]
 fn signal_or_loss_ends_the_wait_for_the_work_that_is_left() {
     let main = format!(
-        r#"for event in 'kill -TERM $zkctl' 'kill -INT $zkctl' 'zkctl rm $ZKCTL_LOCK_NODE'; do
-            # On a terminal, zkctl ignores SIGINT until it knows of the exit, so the event is repeated.
+        r#"for event in 'kill -'{{TERM,INT,HUP}}' $zkctl' 'zkctl rm $ZKCTL_LOCK_NODE'; do
+            # A signal can have no effect until zkctl knows of the exit, so the event is repeated.
             job='setsid -f sleep 3000; ({AFTER_EXIT}
                 exec env --default-signal=INT sh -c "while sleep .2; do $0; sleep 1; done") & exit 3'
             bash -c 'zkctl=$$ exec zkctl "$@"' - lock --kill-all --kill-after 1h /l -- sh -c "$job" "$event"
             echo $?
         done"#
     );
-    check(&main, "3\n3\n124");
+    check(&main, "3\n3\n3\n124");
 }
 
 #[test]
