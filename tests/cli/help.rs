@@ -161,8 +161,8 @@ fn spellings_of_other_tools_get_a_tip() {
 fn help_begins_with_examples_and_the_shell_has_the_groups() {
     Terminal::new().shows(
         r#"
-        $ for command in '' cp mirror mv export import diff; do zkctl $command --help | head -4 | grep -m1 "^  zkctl $command"; done | wc -l
-        7
+        $ for command in '' cp mirror mv export import diff lock; do zkctl $command --help | head -4 | grep -m1 "^  zkctl $command"; done | wc -l
+        8
         $ echo help | zkctl shell | grep -e ^Here -e ^Subtrees
         Here only:
         Subtrees:
@@ -201,8 +201,8 @@ fn advice_names_options_instead_of_rust_types() {
 fn help_of_lock_begins_with_an_example_and_has_the_details_after_the_options() {
     Terminal::new().shows(
         "
-        $ zkctl lock --help | grep -oE '^(Example: .*|Options:|Without --kill-all, this work)'
-        Example: zkctl lock --kill-all /locks/backup -- ./backup.sh
+        $ zkctl lock --help | grep -oE '^(Examples:|Options:|Without --kill-all, this work)'
+        Examples:
         Options:
         Without --kill-all, this work
         ",
