@@ -74,6 +74,16 @@ fn batch_survives_a_partition_that_outlasts_the_session() {
 }
 
 #[test]
+fn batch_fails_if_the_servers_close_the_connection_at_each_write_of_a_result() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder().max_request(2_000));
+        let too_large = |_| "x".repeat(4_000);
+        let ended = run_batch(&servers.client().expect("serves"), WORKERS[0], too_large);
+        assert!(matches!(ended, Err(Error::ConnectionLoss { .. })), "{ended:?}");
+    });
+}
+
+#[test]
 fn worker_that_is_started_again_continues_with_its_first_missing_result() {
     in_virtual_time(|sim| {
         let servers = sim.ensemble(Ensemble::builder());

@@ -8,12 +8,14 @@ fn run_batch(zk: &Client, name: &str, work: impl Fn(u32) -> String) -> Result<()
         let own = Modeled::new(&zk, &format!("{results}/{name}"), Codec::text())?;
         if own.find()?.is_none() {
             let result = work(round);
+            let mut stored = own.put(&result);
             // A write without a reply may have been applied, but repeating this one does no harm.
-            while let Err(error) = own.put(&result) {
-                if !matches!(error, Error::ConnectionLoss { .. } | Error::SessionExpired { .. }) {
-                    return Err(error);
+            for _ in 0..10 {
+                if let Err(Error::ConnectionLoss { .. } | Error::SessionExpired { .. }) = stored {
+                    stored = own.put(&result);
                 }
             }
+            stored?;
         }
         let watch = ChildrenWatch::new(&zk, &results)?;
         while watch.recv()?.is_none_or(|stored| stored.names.len() < WORKERS.len()) {}
