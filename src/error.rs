@@ -332,6 +332,10 @@ pub enum Error {
     /// * a `reconfig` with a backslash or a line end in a server's address;
     /// * a transaction whose `auth` entries make it [too long](crate::Transaction#limits) for the
     ///   servers' log.
+    ///
+    /// Servers up to 3.6 also crash on some quotas that the client accepts, such as `count=5`. Write
+    /// their quotas with exactly two parts, such as `count=5,bytes=-1`, and with a count that fits
+    /// into 32 bits.
     #[error("{at}: {why}")]
     #[non_exhaustive]
     Invalid {

@@ -132,7 +132,7 @@ impl Builder {
     }
 
     /// Sets whether members with a quorum grant
-    /// [local sessions](crate::guide::sessions#local-sessions). Defaults to false.
+    /// [local sessions](crate::Session#local-sessions). Defaults to false.
     ///
     /// Until such a session has created an ephemeral node, every other member reports it as
     /// expired. Unlike on Apache's servers, it survives a restart of its own member.

@@ -7,6 +7,11 @@ use super::ClientBuilder;
 impl ClientBuilder {
     /// Sets whether the servers are tried in random order. Defaults to true, which spreads the
     /// clients evenly.
+    ///
+    /// Closing a connection usually does not move a client, because the client tries the same
+    /// server first. The exceptions are an unanswered write, and three connections in a row that
+    /// each lasted less than 1 s. To move clients, see
+    /// [Replacing the servers](crate::guide::tasks::replace_servers).
     #[doc(alias("randomize_hosts", "zoo_deterministic_conn_order"))]
     pub fn shuffle(mut self, shuffle: bool) -> Self {
         self.shuffle = shuffle;
@@ -23,7 +28,7 @@ impl ClientBuilder {
     /// at most a day. It moves to the first that has a quorum and has caught up with this client,
     /// and comes back if that one does not accept the session. Each such move doubles the interval,
     /// up to 64 times its length. No other server accepts a
-    /// [local session](crate::guide::sessions#local-sessions), so the client arrives only when its
+    /// [local session](crate::Session#local-sessions), so the client arrives only when its
     /// session has become global. A host of another ensemble never accepts the session; once the
     /// client has [proof](crate::Client::builder) of such a host, it no longer moves.
     ///

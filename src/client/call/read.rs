@@ -3,7 +3,7 @@
 //! A server may lag behind the leader, and not have a node that another client has just created. So
 //! a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
 //! Otherwise it sends a `sync` and reads again. On the leader, a `sync` can still [miss the latest
-//! write](crate::guide::ensemble_limits#a-sync-on-the-leader).
+//! write](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
 //!
 //! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. `NoAuth` implies that the
 //! node exists, so [`Call::exists`] returns [`Existence::Hidden`].

@@ -28,7 +28,7 @@ pub use crate::proto::reply::AuthInfo;
 ///
 /// If the client's server is the leader itself, it replies without waiting. The next read can then
 /// miss a write that a follower has just confirmed; see [the
-/// guide](crate::guide::ensemble_limits#a-sync-on-the-leader).
+/// guide](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {

@@ -56,7 +56,7 @@ use crate::recipes::common::target::Target;
 ///   on its way.
 /// * That `check` is up to date if its server is a [former
 ///   leader](crate::guide::ensemble_limits#a-leading-server-that-is-cut-off), or if it is the
-///   leader and the holder has [just changed](crate::guide::ensemble_limits#a-sync-on-the-leader).
+///   leader and the holder has [just changed](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
 ///   `transaction` is safe even then.
 /// * That `check` or `transaction` detects a second holder below a [re-created
 ///   parent](crate::guide::ensemble_limits#a-parent-that-is-created-again). Comparing fences does.

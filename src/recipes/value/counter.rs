@@ -196,11 +196,39 @@ impl<N: Number> Counter<N> {
     /// # Errors
     /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
     ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made, and a read cannot
-    ///   tell. For ids, add again and accept a gap. For an exact count, see [exactly
-    ///   once](crate::guide::failure#exactly-once).
+    ///   tell. For ids, add again and accept a gap. For an exact count, see below.
     /// * [`RecipeError::Unreadable`] if the node does not hold such a number; it stays as it is.
     /// * [`RecipeError::Overflow`] if the sum does not fit an integer type; nothing was written. A
     ///   float overflows to infinity, without an error.
+    ///
+    /// # An exact count
+    /// Number the additions, and store the number in the same transaction, under the conditions of
+    /// the [exactly-once producer](crate::guide::failure#exactly-once). Call
+    /// [`initialize`](Self::initialize) first.
+    ///
+    /// ```
+    /// use zookeeper_blocking::recipes::{Modeled, value::Codec};
+    /// use zookeeper_blocking::{Client, Code, Error, Result};
+    ///
+    /// const LAST: &str = "/last-addition";
+    ///
+    /// fn add_once(zk: &Client, number: u64) -> Result<()> {
+    ///     let last = Modeled::<u64>::new(zk, LAST, Codec::text())?;
+    ///     let counter = Modeled::<i64>::new(zk, "/count", Codec::text())?;
+    ///     loop {
+    ///         let record = match last.find()? {
+    ///             Some((last, _)) if last >= number => return Ok(()),
+    ///             Some((_, stat)) => zk.transaction().set_data(LAST, number.to_string(), stat.version),
+    ///             None => zk.transaction().create(LAST, number.to_string()),
+    ///         };
+    ///         let (count, stat) = counter.get()?;
+    ///         match record.set_data("/count", (count + 1).to_string(), stat.version).commit() {
+    ///             Err(Error::Transaction { code: Code::BadVersion | Code::NodeExists, .. }) => {}
+    ///             done => return done.map(drop),
+    ///         }
+    ///     }
+    /// }
+    /// ```
     pub fn add(&self, summand: N) -> Result<Change<N>> {
         self.add_until(summand, self.value.deadline())
     }

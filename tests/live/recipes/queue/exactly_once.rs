@@ -76,6 +76,16 @@ fn work(zk: &Client) -> Vec<u64> {
 }
 
 #[test]
+fn reference_has_the_counter_of_these_tests() {
+    let own = include_str!("exactly_once.rs");
+    let (function, _) =
+        own[own.rfind("fn add_once").expect("there")..].split_once("\n\n").expect("there");
+    let reference =
+        include_str!("../../../../src/recipes/value/counter.rs").replace("    /// ", "");
+    assert!(reference.contains(function));
+}
+
+#[test]
 fn guide_and_example_have_the_function_of_these_tests() {
     let own = include_str!("exactly_once.rs");
     let function = &own[own.find("/// Puts the job").expect("there")..];
@@ -193,7 +203,7 @@ fn stale_number_neither_doubles_a_job_nor_drops_one() {
     }
 }
 
-/// Adds 1 to "/count", by the guide's steps for an exact counter.
+/// Adds 1 to "/count", as the reference of `Counter::add` does.
 fn add_once(zk: &Client, number: u64) -> Result<()> {
     let last = Modeled::<u64>::new(zk, LAST, Codec::text())?;
     let counter = Modeled::<i64>::new(zk, "/count", Codec::text())?;
