@@ -1,18 +1,18 @@
 const PARENT: &str = "/database";
 const FLAG: &str = "/database/primary";
 
-/// Repeats the write while its error can pass and this process leads.
+/// Repeats the write while its error is temporary and this process leads.
 fn switch(leadership: &Hold, database: &str) -> Result<()> {
     loop {
         match write_flag(leadership, database) {
-            Err(error) if can_pass(&error) && !leadership.wait_stop(Duration::from_millis(100)) => {}
+            Err(error) if is_temporary(&error) && !leadership.wait_stop(Duration::from_millis(100)) => {}
             done => return done,
         }
     }
 }
 
 /// Whether a repeat can succeed: after an outage, or after an earlier attempt has arrived late.
-fn can_pass(error: &Error) -> bool {
+fn is_temporary(error: &Error) -> bool {
     error.is_transient() || matches!(error.code(), Some(Code::BadVersion | Code::NodeExists))
 }
 

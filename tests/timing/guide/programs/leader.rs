@@ -8,7 +8,7 @@ fn publish(leadership: &Hold, plan: &str) -> Result<()> {
 }
 
 /// Whether a repeat can succeed: after an outage, or after an earlier attempt has arrived late.
-fn can_pass(error: &Error) -> bool {
+fn is_temporary(error: &Error) -> bool {
     error.is_transient() || matches!(error.code(), Some(Code::BadVersion | Code::NodeExists))
 }
 
@@ -29,7 +29,8 @@ fn take_part(zk: &Client, name: &'static str) -> Result<(Membership, Latch)> {
                 published = None; // A write that fails may still be applied.
                 match publish(leadership, &next) {
                     Ok(()) => published = Some(next),
-                    Err(error) if can_pass(&error) || error.is_lost() => eprintln!("{error}"),
+                    Err(error) if error.is_lost() => return,
+                    Err(error) if is_temporary(&error) => eprintln!("{error}"),
                     Err(error) => return leadership.step_down(error),
                 }
             }
