@@ -196,7 +196,7 @@ fn work_that_does_not_end_gets_sigterm_and_is_named() {
     let main = "zkctl lock --kill-all --kill-after 100ms /l -c 'sleep 300 &
             until grep -q sleep /proc/$!/comm; do :; done; echo $! >pid' 2>&1 | sed s/$(
             until [ -s pid ]; do sleep .05; done; cat pid)/N/";
-    check(main, "zkctl: the command has exited, so --kill-all has stopped sleep (pid N)");
+    check(main, "zkctl: the command has exited, so --kill-all has signalled sleep (pid N)");
 }
 
 #[test]
@@ -279,7 +279,7 @@ END
         zkctl lock --kill-all --kill-after 100ms /l -c 'exec 9>alive; flock 9; setsid python3 threads.py &
             until grep -q "^State:.Z" /proc/$!/status; do sleep .05; done' 2>&1
         echo $? $(flock -n alive echo ended)"#;
-    let note = "zkctl: the command has exited, so --kill-all has stopped python3 (pid [..])";
+    let note = "zkctl: the command has exited, so --kill-all has signalled python3 (pid [..])";
     Home::new(main).shows(&Terminal::new(), "", Stdin::Null, &format!("{note}\n0 ended"));
 }
 
