@@ -93,7 +93,7 @@ impl Pager {
         }
     }
 
-    /// Whether rows follow those of the last [`window`](Self::window).
+    /// Whether more rows follow the last [`window`](Self::window).
     pub(super) fn has_more_rows(&self) -> bool {
         self.first_visible() + self.height < self.rows.len()
     }
