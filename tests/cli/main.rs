@@ -16,6 +16,7 @@ mod guide;
 mod help;
 mod interactive;
 mod interrupted;
+mod job_scripts;
 mod keeper;
 mod kill_after;
 mod kill_all;
