@@ -31,6 +31,30 @@ fn nothing_is_left_after_sigkill_for_the_group_of_zkctl() {
 }
 
 #[test]
+fn nothing_is_left_after_sigkill_for_each_process_that_names_the_command() {
+    // As `pkill -9 -f` chooses, but only among the processes of this test.
+    let named = "$(grep -lF ../job /proc/$PPID/cmdline /proc/$$/cmdline | cut -d/ -f3)";
+    check(&format!("run 'env kill {named} -KILL $zkctl' {LOCK}"), "137 ended");
+}
+
+#[test]
+fn arguments_arrive_unchanged_or_fail_with_their_line_of_a_batch() {
+    let main = r#"
+        long=$(printf %131071s | tr ' ' x); words=('' $'a\n"\xff' $long $long $long)
+        zkctl lock --kill-all /l -- printf '%s,' "${words[@]}" | cmp - <(printf '%s,' "${words[@]}") && echo same
+        for word in 'a\0b' $long$long; do
+            printf "\nlock --kill-all /l -- echo $word\n" | zkctl batch 2>&1; echo $?
+        done"#;
+    let expected = "\
+same
+zkctl: line 2: cannot start a process: nul byte found in provided data
+125
+zkctl: line 2: cannot start a process: Argument list too long (os error 7)
+125";
+    check_without_terminal(main, expected);
+}
+
+#[test]
 fn elect_and_queue_take_have_the_flag_too() {
     let main = "
         zkctl queue put /q item

@@ -1,7 +1,6 @@
 //! A command whose [members](super::members) and [steps under `timeout`](super::timeouts) are ended,
 //! and whose daemons survive.
 
-use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus};
@@ -9,12 +8,13 @@ use std::thread;
 
 use crossbeam_channel::{Receiver, bounded};
 use rustix::io::Errno;
-use rustix::process::{Pid, RawPid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::job::{Job, POLL_INTERVAL};
+use super::job::{Job, JobSetup, POLL_INTERVAL};
 use super::members::ProcessSet;
-use super::programs::{self, Watchdog};
+use super::programs;
 use super::timeouts::Timeouts;
+use super::watchdog::Watchdog;
 
 pub(super) struct GroupJob {
     first: Child,
@@ -28,15 +28,13 @@ pub(super) struct GroupJob {
 }
 
 impl GroupJob {
-    /// Starts the command with `spawn`. `shared_group` is zkctl's process group, if the command stays
-    /// in it.
+    /// Starts the command with `spawn`.
     pub(super) fn start(
-        command: &[OsString],
+        setup: JobSetup<'_>,
         spawn: impl FnOnce(Command) -> io::Result<Child>,
-        mark: &str,
-        shared_group: Option<RawPid>,
     ) -> io::Result<Self> {
-        let mut watchdog = Watchdog::start(mark)?;
+        let JobSetup { command, mark, shared_group, helper_input } = setup;
+        let mut watchdog = Watchdog::start(mark, helper_input)?;
         let first = programs::tied(command).and_then(spawn).inspect_err(|_| watchdog.end())?;
         let pid = Pid::from_child(&first);
         let group = shared_group.unwrap_or_else(|| pid.as_raw_pid());
