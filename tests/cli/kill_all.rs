@@ -220,6 +220,50 @@ zkctl: /l: lost[..]";
     Home::new(&main).shows(&Terminal::new(), "", Stdin::Null, expected);
 }
 
+/// `pipeline COMMAND` runs `sh pipeline` by this command, and loses the lock in the middle of the
+/// input. strace stands for a scheduler that takes the CPU from zkctl after each signal.
+const PIPELINE: &str = r#"
+echo 'sh -c "echo half; exec sleep 300" | { trap "" HUP; read _; : >ready; read _; echo commit; }' >pipeline
+pipeline() {
+    rm -f ready
+    (until [ -e ready ]; do sleep .05; done; zkctl rm /l/$(zkctl ls /l)) &
+    timeout --foreground -s KILL 100 strace -o /dev/null -e trace=kill -e inject=kill:delay_exit=50000 \
+        $launcher zkctl lock --kill-all /l -c "$1"
+    echo $?
+}"#;
+
+#[test]
+#[ignore = "needs strace; use scripts/test"]
+fn reader_of_a_pipe_does_not_see_the_end_of_its_writer() {
+    let main = format!(
+        "{PIPELINE}
+        pipeline 'sh pipeline'; pipeline 'timeout 300 sh pipeline; :'
+        sed -i 's/^/setsid /' pipeline; pipeline 'sh pipeline'"
+    );
+    check(&main, "124\n124\n124");
+}
+
+/// The wrapper is another user's, and stops when its child stops, as runuser does.
+#[test]
+#[ignore = "needs root; use scripts/test"]
+fn pipeline_ends_as_one_beside_and_behind_a_process_that_zkctl_may_not_signal() {
+    let main = format!(
+        r#"{PIPELINE}
+        cat >wrapper <<'END'
+        pipe R, W; fork or do {{ close W; <R>; exec @ARGV }};
+        POSIX::setuid(65534); close W; waitpid -1, WUNTRACED;
+        print "the wrapper would stop\n" if WIFSTOPPED(${{^CHILD_ERROR_NATIVE}});
+END
+        launcher='setpriv --bounding-set -kill --inh-caps -kill'
+        pipeline '{AS_NOBODY} sleep 300 >/dev/null & echo $! >pid
+            until grep -q sleep /proc/$!/comm; do :; done; sh pipeline'; kill $(cat pid)
+        pipeline 'exec perl -MPOSIX wrapper sh pipeline'"#
+    );
+    for stdin in [Stdin::Null, Stdin::Terminal] {
+        Home::new(&main).shows(&Terminal::new(), "", stdin, "124\n124");
+    }
+}
+
 #[test]
 #[ignore = "needs root; use scripts/test"]
 fn work_behind_su_ends_without_a_terminal() {

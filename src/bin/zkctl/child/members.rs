@@ -130,4 +130,4 @@ impl ProcessSearch {
 }
 
 /// A process of another user cannot be stopped, and may start new processes for ever.
-const MAX_STOP_ROUNDS: usize = 10;
+pub(super) const MAX_STOP_ROUNDS: usize = 10;
