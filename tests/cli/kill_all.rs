@@ -275,6 +275,35 @@ fn work_behind_su_ends_without_a_terminal() {
     Home::new(main).shows(&Terminal::new(), "", Stdin::Null, "124 ended");
 }
 
+/// /proc hides a program that its user may not read, as it hides one with file capabilities.
+#[test]
+#[ignore = "needs root with mounts; use scripts/test"]
+fn process_that_proc_hides_gets_each_signal() {
+    let main = format!(
+        r#"
+        mount -t proc -o hidepid=2 proc /proc
+        install -m 111 $(type -p perl) hidden
+        cat >waits <<'END'
+        $SIG{{TERM}} = $SIG{{HUP}} = sub {{ print "@_ "; exit 3 }};
+        system "[ ! -e /proc/$$/stat ] || echo shown; $ENV{{event}}"; sleep 1 for 1..30; print "left ";
+END
+        hidden() {{
+            event=$1 {AS_NOBODY} bash -c 'zkctl=$$ exec zkctl lock --kill-all --kill-after 1h /l -c "$0"' "$2" | cat
+            echo $PIPESTATUS
+        }}
+        echo 'import os, threading; threading.Thread(target=os.system, args=["exec setsid ./hidden waits"]).start()' >thread.py
+        hidden 'kill -HUP $zkctl' 'exec ./hidden waits'
+        for line in 'exec ./hidden waits' 'setsid ./hidden waits; :' 'exec python3 thread.py'; do
+            hidden 'kill -TERM $zkctl' "$line"
+            hidden 'zkctl rm $ZKCTL_LOCK_NODE' "$line"
+        done"#
+    );
+    let expected = "HUP 3\nTERM 3\n124\nTERM 143\n124\nTERM 143\n124";
+    for stdin in [Stdin::Null, Stdin::Terminal] {
+        Home::new(&main).shows(&Terminal::new(), "unshare -m", stdin, expected);
+    }
+}
+
 /// Nobody could resume a stopped zkctl that leads its session, so the terminal must not stop it.
 #[test]
 fn ctrl_z_does_not_stop_a_zkctl_that_leads_its_session() {
