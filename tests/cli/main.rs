@@ -38,6 +38,7 @@ mod screen;
 mod scripts;
 mod serve;
 mod shell;
+mod stopped;
 mod subtrees;
 mod terminal;
 mod text;

@@ -8,8 +8,11 @@ use std::marker::PhantomData;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use rustix::process::RawPid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,6 +25,26 @@ pub(super) enum Message {
     Run { command: Vec<OsString>, shared_group: Option<RawPid> },
     /// The watchdog is to guard this first process, which zkctl has started in `group`.
     Watch { first: RawPid, group: RawPid },
+    /// Replaces the previous deadline.
+    Deadline(Deadline),
+}
+
+/// When the helper acts for a silent zkctl, and how.
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) struct Deadline {
+    /// Counts from when the helper reads it, so that old messages cannot make it act early.
+    pub(super) timeout: Duration,
+    pub(super) action: Action,
+    /// Whether the session's own deadline is still ahead, so that the command may work.
+    pub(super) is_held: bool,
+    /// Whether zkctl has begun to end the command, whose background jobs must then end too.
+    pub(super) is_ending: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+pub(super) enum Action {
+    Kill,
+    Pause,
 }
 
 /// From the subreaper to zkctl, about the command's first process.
@@ -63,6 +86,17 @@ impl<T: DeserializeOwned> Reader<T> {
         let mut line = String::new();
         self.0.read_line(&mut line).ok()?;
         serde_json::from_str(&line).ok()
+    }
+
+    /// Waits until there is something to receive, and returns true if `time` comes first.
+    pub(super) fn is_silent_until(&self, time: Instant) -> bool {
+        // `poll` checks the socket before the clock, so this is right after a stop of this process
+        // too. A socket's read timeout would not do, because Linux may extend it by an eighth.
+        let wait = || {
+            let timeout = Timespec::try_from(time.saturating_duration_since(Instant::now())).ok();
+            poll(&mut [PollFd::new(self.0.get_ref(), PollFlags::IN)], timeout.as_ref())
+        };
+        self.0.buffer().is_empty() && retry_on_intr(wait) == Ok(0)
     }
 }
 

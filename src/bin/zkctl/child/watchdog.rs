@@ -1,5 +1,6 @@
 //! The helper process that kills a command's [members](super::members) and its
-//! [steps under `timeout`](super::timeouts), if zkctl is killed.
+//! [steps under `timeout`](super::timeouts), if zkctl is killed. It also kills or pauses the
+//! command if zkctl is stopped beyond its [deadline](super::deadline).
 //!
 //! Linux only kills the first process of a [`tied`](programs::tied) command, and macOS none.
 
@@ -11,10 +12,11 @@ use std::process::{Child, ExitCode, Stdio};
 
 use rustix::process::{RawPid, Signal};
 
+use super::deadline::{Event, Events};
 use super::members::ProcessSet;
-use super::messages::{HelperInput, Message, Reader, Writer};
-use super::programs;
+use super::messages::{Action, HelperInput, Message, Writer};
 use super::timeouts::Timeouts;
+use super::{process_table, programs};
 
 /// The first argument that selects this helper program.
 const PROGRAM: &str = "__watchdog";
@@ -59,15 +61,30 @@ pub(super) fn run_helper() -> Option<ExitCode> {
     let Ok(input) = io::stdin().as_fd().try_clone_to_owned() else {
         return Some(ExitCode::FAILURE);
     };
-    run(args.next()?.to_str()?, Reader::new(input));
+    run(args.next()?.to_str()?, Events::new(input));
     Some(ExitCode::SUCCESS)
 }
 
-fn run(mark: &str, mut zkctl: Reader<Message>) {
+fn run(mark: &str, events: Events) {
     let mut started = None;
-    while let Some(message) = zkctl.receive() {
-        if let Message::Watch { first, group } = message {
-            started = Some((first, group));
+    let mut paused: Option<ProcessSet> = None;
+    for event in events {
+        let has_exited = || started.is_some_and(|(first, _)| process_table::has_exited(first));
+        match event {
+            Event::Received(Message::Watch { first, group }) => started = Some((first, group)),
+            Event::Received(Message::Deadline(deadline)) => {
+                // zkctl does not know of this pause, and may have sent its own SIGCONT before it.
+                if let Some(mut members) = paused.take_if(|_| deadline.is_held) {
+                    members.signal(Signal::CONT);
+                }
+            }
+            Event::Received(Message::Run { .. }) => {}
+            // The background jobs of a command that exits by itself survive.
+            Event::Missed(deadline) if !deadline.is_ending && has_exited() => {}
+            Event::Missed(deadline) => match deadline.action {
+                Action::Kill => break,
+                Action::Pause => paused.insert(ProcessSet::new(mark, started)).signal(Signal::STOP),
+            },
         }
     }
     ProcessSet::new(mark, started).signal(Signal::KILL);
