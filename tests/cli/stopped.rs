@@ -125,11 +125,25 @@ fn rest_of_a_script_that_a_signal_has_ended_is_killed() {
 fn daemon_of_a_script_that_has_exited_is_spared_unless_all_must_end() {
     let main = "
         hold 'sh loop & until [ -e exit ]; do sleep .05; done' lock --kill-after 1h $flags /l
-        stop $zkctl; touch exit; next_holder; resume";
+        stop $zkctl; touch exit; next_holder; resume; sleep .5; state";
     thread::scope(|scope| {
-        scope.spawn(|| check(&[KILL_ALL], main, "ended\n124"));
-        check(&[DEFAULT, PAUSE, AS_ON_MACOS], main, "works\n124");
+        scope.spawn(|| check(&[KILL_ALL], main, "ended\n124\nended"));
+        check(&[DEFAULT, PAUSE, AS_ON_MACOS], main, "works\n124\nworks");
     });
+}
+
+/// zkctl learns of the exit and of the deletion at once, in either order.
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn daemon_is_spared_if_the_node_is_deleted_after_the_exit() {
+    let main = "
+        for round in {1..10}; do
+            rm -f pid exit go
+            hold 'sh loop & until [ -e exit ]; do sleep .05; done' lock /l
+            stop $zkctl; touch exit; await 'has_state $(<first) Z'; zkctl rm /l/$(zkctl ls /l)
+            resume >/dev/null; sleep .1; state; touch go; flock alive true
+        done | uniq";
+    check(&[DEFAULT], main, "works");
 }
 
 /// Each stop is longer than the helper's margin of 1.25 s.

@@ -64,6 +64,10 @@ impl Job for GroupJob {
         self.first.wait()
     }
 
+    fn has_exited(&mut self) -> bool {
+        matches!(self.first.try_wait(), Ok(Some(status)) if status.code().is_some())
+    }
+
     fn signal_first(&mut self, signal: Signal) {
         if matches!(self.first.try_wait(), Ok(None)) {
             let _ = kill_process(Pid::from_child(&self.first), signal);
