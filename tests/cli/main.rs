@@ -31,6 +31,7 @@ mod nodes;
 mod operations;
 mod outages;
 mod private_nodes;
+mod prompts;
 mod queues;
 mod refusals;
 mod saved;

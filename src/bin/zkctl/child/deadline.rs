@@ -82,6 +82,11 @@ impl Announcer {
         Ok(announcer)
     }
 
+    /// Whether the session's deadline has passed, so that the command must not be resumed.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.lease.time_left().is_none()
+    }
+
     /// Continues with a new handle of a session that has survived its deadline.
     pub(super) fn renew(&mut self, session: &Session) {
         self.lease.session = session.clone();

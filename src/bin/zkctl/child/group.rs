@@ -10,6 +10,7 @@ use crossbeam_channel::{Receiver, bounded};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
+use super::background::BackgroundGroup;
 use super::job::{Job, JobSetup, POLL_INTERVAL};
 use super::members::ProcessSet;
 use super::programs;
@@ -33,7 +34,7 @@ impl GroupJob {
         setup: JobSetup<'_>,
         spawn: impl FnOnce(Command) -> io::Result<Child>,
     ) -> io::Result<Self> {
-        let JobSetup { command, mark, shared_group, helper_input } = setup;
+        let JobSetup { command, mark, shared_group, background, helper_input } = setup;
         let mut watchdog = Watchdog::start(mark, helper_input)?;
         let first = programs::tied(command).and_then(spawn).inspect_err(|_| watchdog.end())?;
         let pid = Pid::from_child(&first);
@@ -41,7 +42,7 @@ impl GroupJob {
         watchdog.watch(pid.as_raw_pid(), group);
         let (sender, first_ended) = bounded(1);
         thread::spawn(move || {
-            wait_for_end(pid);
+            wait_for_end(pid, background.as_deref());
             let _ = sender.send(());
         });
         Ok(Self {
@@ -109,12 +110,19 @@ impl Job for GroupJob {
 
 /// Waits until the process has ended, without reaping it, so that its pid is not reused before
 /// `wait`.
-fn wait_for_end(pid: Pid) {
+fn wait_for_end(pid: Pid, background: Option<&BackgroundGroup>) {
+    let wait = |options| waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED | options);
     loop {
-        match waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT) {
+        match wait(WaitIdOptions::EXITED | WaitIdOptions::NOWAIT) {
             Err(Errno::INTR) => {}
-            // macOS may also report that the process was stopped or continued.
+            // macOS may also report that the process was continued.
             Ok(Some(status)) if status.stopped() || status.continued() => {
+                // Without `NOWAIT`, so that each stop is reported once.
+                let stop = wait(WaitIdOptions::NOHANG).ok().flatten();
+                let signal = stop.and_then(|stop| stop.stopping_signal());
+                if let Some((background, signal)) = background.zip(signal) {
+                    background.on_stop(pid, signal);
+                }
                 thread::sleep(POLL_INTERVAL);
             }
             _ => return,

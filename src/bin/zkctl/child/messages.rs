@@ -52,6 +52,7 @@ pub(super) enum Action {
 pub(super) enum Report {
     Started { pid: RawPid },
     NotStarted { error: String },
+    Stopped { signal: i32 },
     Ended { wait_status: i32 },
 }
 
