@@ -209,6 +209,23 @@ fn nodes_are_created_and_deleted_after_a_question() {
 
 #[test]
 #[ignore = "needs tmux; use scripts/test"]
+fn question_shows_that_a_delete_is_recursive_however_long_the_path_is() {
+    let terminal = Terminal::new();
+    let path = format!("/{}/end", "x".repeat(120));
+    terminal.shows(&format!("$ zkctl create -p {path}/leaf >/dev/null"));
+    for (columns, question) in [
+        (100, "xxx/end, its 1 child, and all below them?"),
+        (40, "recursively delete …xxxxxxxxxxxxxxx/end?"),
+    ] {
+        let screen = Screen::open(&terminal, 40, &format!("stty cols {columns}; zkctl ui {path}"));
+        screen.shows_part("children 1");
+        screen.press("d");
+        screen.shows_part(question);
+    }
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn read_only_screen_writes_nothing() {
     writes_nothing("--read-only");
     writes_nothing("--no-writes");

@@ -6,6 +6,7 @@ use crossbeam_channel::Sender;
 use zookeeper_blocking::{Client, CreateMode, Stat};
 
 use super::Event;
+use super::cut::keep_end;
 use crate::draft::Draft;
 use crate::failure::Failure;
 use crate::output::counted;
@@ -23,13 +24,21 @@ pub(super) enum PendingWrite {
 }
 
 impl PendingWrite {
-    pub(super) fn question(&self) -> String {
+    /// Shortens the path of a recursive delete, so that the warning fits into `width` columns.
+    pub(super) fn question(&self, width: usize) -> String {
         match self {
             Self::Create { path } => format!("create {path}?"),
             Self::Delete { path, stat } if stat.num_children > 0 => {
                 let children = usize::try_from(stat.num_children).unwrap_or(0);
                 let noun = if children == 1 { "child" } else { "children" };
-                format!("delete {path}, its {children} {noun}, and all below them?")
+                let long = |path: &str| {
+                    format!("delete {path}, its {children} {noun}, and all below them?")
+                };
+                let short = |path: &str| format!("recursively delete {path}?");
+                match width.saturating_sub(long("").len()) {
+                    room if room >= MIN_PATH_WIDTH => long(&keep_end(path, room)),
+                    _ => short(&keep_end(path, width.saturating_sub(short("").len()))),
+                }
             }
             Self::Delete { path, .. } => format!("delete {path}?"),
             Self::Write(draft) => {
@@ -87,3 +96,6 @@ impl Writer {
         spawned.map(drop).map_err(|error| Failure::io("threads", error))
     }
 }
+
+/// With fewer columns for the path, the question leaves out the number of children.
+const MIN_PATH_WIDTH: usize = 16;
