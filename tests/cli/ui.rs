@@ -124,6 +124,20 @@ fn search_finds_nodes_in_the_whole_tree() {
 
 #[test]
 #[ignore = "needs tmux; use scripts/test"]
+fn search_says_when_it_has_stopped_at_its_limit() {
+    let terminal = Terminal::new();
+    terminal.shows("$ seq -f 'create /n%g' 10001 | split -l 1000 --filter 'zkctl txn' >/dev/null");
+    let screen = Screen::open(&terminal, 24, "zkctl ui");
+    screen.shows_part("children 10001");
+    screen.press("/ n Enter");
+    screen.shows_part("the search has stopped at 10000 results");
+    screen.press("Enter / n1000 Enter");
+    screen.shows_part("3 with \"n1000\" ");
+    assert!(!screen.colors().contains("has stopped"));
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
 fn edited_data_is_written_after_a_question() {
     let terminal = terminal();
     let edit = "EDITOR='sed -i s/zk/server-/' zkctl ui /app/db/host";

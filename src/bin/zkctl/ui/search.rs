@@ -52,6 +52,11 @@ impl Search {
         let text = text.to_owned();
         Ok(Self { number, text, found: Vec::new(), selected: 0, is_running: true, is_cancelled })
     }
+
+    /// Whether the search has stopped at its limit, so that more nodes may match.
+    pub(super) fn is_at_limit(&self) -> bool {
+        self.found.len() >= MAX_RESULTS
+    }
 }
 
 impl Drop for Search {
