@@ -182,6 +182,6 @@ fn blocked_stderr_neither_ends_the_job_nor_hinders_the_helper() {
         mkfifo full; exec 8<>full
         zkctl() { exec zkctl \"$@\" 2>&8; }
         hold 'yes >&2 & sh loop' lock $flags /l; unset -f zkctl
-        sleep 11; state; stop $zkctl; next_holder; head -c 65536 <&8 >/dev/null; resume";
+        sleep 11; state; stop $zkctl; next_holder; cat <&8 >/dev/null & resume; kill $!";
     check(&[DEFAULT, KILL_ALL], main, "works\nended\n124");
 }
