@@ -45,8 +45,9 @@ pub enum Loss {
     /// name that cause.
     #[error("no server replied within the session timeout")]
     Silence,
-    /// The guard's node is gone although its session is valid: somebody has deleted it, or the
-    /// servers have lost it. Another client may be the holder already. Only guards report this.
+    /// The guard's node is gone: somebody has deleted it, or the servers have lost it. The end of
+    /// the session can be the cause too, because a server can report the deletion before that end.
+    /// Another client may be the holder already. Only guards report this.
     #[error("the holder's node was deleted")]
     NodeDeleted,
     /// The [`Latch`](crate::recipes::Latch) of this leadership was closed or dropped. The latch

@@ -182,6 +182,11 @@ impl WatchTable {
         fired
     }
 
+    /// Whether the connection has a one-time watch on the node's children.
+    pub(super) fn has_child_watch(&self, id: ConnectionId, path: &str) -> bool {
+        self.modes_of(id, path) & CHILDREN != 0
+    }
+
     /// How many paths the connection watches.
     pub(super) fn watched_path_count(&self, id: ConnectionId) -> usize {
         self.by_connection.get(&id).map_or(0, BTreeSet::len)

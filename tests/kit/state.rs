@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::{Change, Ensemble, NodeKind, Record, Release, Server, WatchKind};
-use zookeeper_blocking::{Acl, Code, CreateMode, Loss, Permissions, Version};
+use zookeeper_blocking::{Acl, Code, CreateMode, EventKind, Loss, Permissions, Version};
 use zookeeper_blocking::{digest_id, op};
 
 use crate::fixtures::{LONG, connect, create, until};
@@ -24,6 +24,32 @@ fn an_expiry_happens_at_the_server() {
     assert!(server.children("/lock").unwrap().is_empty());
     assert_eq!(guard.wait_lost(LONG), Some(Loss::Expired));
     assert_eq!(server.expire(id).unwrap_err().kind(), ErrorKind::NotFound);
+}
+
+#[test]
+fn expired_client_gets_the_events_of_its_own_nodes_unless_it_watches_their_children() {
+    let servers = Ensemble::start(3).unwrap();
+    for member in servers.members() {
+        let zk = connect(&member.connect_string());
+        let other = connect(&member.connect_string());
+        for path in ["/plain", "/guarded"] {
+            zk.create(path, "", CreateMode::Ephemeral).unwrap();
+        }
+        let watches = [
+            (zk.watch_exists("/plain").unwrap().1, Some(EventKind::Deleted)),
+            (zk.watch_data("/plain").unwrap().2, Some(EventKind::Deleted)),
+            (zk.watch_children("/").unwrap().1, Some(EventKind::ChildrenChanged)),
+            (other.watch_children("/guarded").unwrap().1, Some(EventKind::Deleted)),
+            (zk.watch_children("/guarded").unwrap().1, None),
+            (zk.watch_exists("/guarded").unwrap().1, None),
+        ];
+        servers.expire(zk.session_id()).unwrap();
+        for (watch, expected) in watches {
+            let event = watch.recv_timeout(LONG).unwrap();
+            let kind = if event.is_end() { None } else { Some(event.kind) };
+            assert_eq!(kind, expected, "{event:?}");
+        }
+    }
 }
 
 #[test]

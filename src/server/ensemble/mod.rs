@@ -22,7 +22,7 @@ use super::settings::{Release, Result, ServerError, Settings, duration_from_mill
 use super::storage;
 use super::timers::Timers;
 use super::transaction::{Change, Transaction};
-use super::watches::{ConnectionId, NodeEvent};
+use super::watches::{ConnectionId, NodeEvent, NodeEventKind};
 use crate::proto::acl::Permissions;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
@@ -292,9 +292,14 @@ impl Ensemble {
     fn notify_clients(&mut self, number: usize, transaction: &Transaction, events: &[NodeEvent]) {
         let release = self.settings.release;
         let zxid = if release >= Release::V3_9 { transaction.zxid } else { -1 };
-        for NodeEvent { event, path, acl } in events {
+        for change in events {
+            let withheld_from = self.withheld_from(number, transaction, change);
+            let NodeEvent { event, path, acl } = change;
             let Some(member) = self.members.get_mut(&number) else { return };
             for id in member.watches.fire(*event, path) {
+                if Some(id) == withheld_from {
+                    continue;
+                }
                 let may_read = |to: &ClientConnection| {
                     to.identities.check_permission(acl, Permissions::READ).is_ok()
                 };
@@ -306,5 +311,25 @@ impl Ensemble {
         if let Some(Change::CloseSession { id }) = transaction.changes.last() {
             self.disconnect_session(number, *id);
         }
+    }
+
+    /// Returns the connection that does not get this event: its session has expired, and it has a
+    /// child watch on a node that the expiry deletes, as a guard has.
+    ///
+    /// Apache's server may close the connection before it has sent such an event. Here it is always
+    /// lost, so that a test can rely on the guard to report the expiry.
+    fn withheld_from(
+        &self,
+        number: usize,
+        transaction: &Transaction,
+        change: &NodeEvent,
+    ) -> Option<ConnectionId> {
+        let Change::CloseSession { id: session } = transaction.changes.last()? else { return None };
+        let member = self.members.get(&number)?;
+        let id = *member.sessions.get(session)?;
+        let is_expired = !self.connections.get(&id)?.is_closing;
+        let is_guard_deleted = change.event == NodeEventKind::Deleted
+            && member.watches.has_child_watch(id, &change.path);
+        if is_expired && is_guard_deleted { Some(id) } else { None }
     }
 }

@@ -38,13 +38,6 @@ impl Ensemble {
             return Err(ServerError::NoSession(session));
         }
         self.require_quorum()?;
-        // A client whose session times out is not listening, so it gets no event for its own nodes.
-        // A member that lags or is isolated does not know of the expiry yet.
-        for number in 1..=self.members.len() {
-            if self.members.get(&number).is_some_and(|it| it.lag.is_none() && !it.isolated) {
-                self.disconnect_session(number, session);
-            }
-        }
         self.propose_expiry(session);
         Ok(())
     }
