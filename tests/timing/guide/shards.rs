@@ -1,18 +1,28 @@
 //! The program of `guide::tasks::shards`.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use zookeeper_blocking::recipes::membership::PartitionState::Acquired;
+use zookeeper_blocking::recipes::membership::{Partition, PartitionState::Acquired};
 use zookeeper_blocking::recipes::{Modeled, Partitioner, lock::Hold, value::Codec};
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Client, Code, RecipeError, Result};
+use zookeeper_blocking::{Acl, Client, Permissions, Result, Version};
 
 use super::{LIMIT, only_writer_of, text_of};
 use crate::in_virtual_time;
 use crate::support::wait::eventually;
+
+static LOGGED_LINES: AtomicUsize = AtomicUsize::new(0);
+
+/// Counts the lines that the program logs.
+macro_rules! eprintln {
+    ($($words:tt)*) => {{
+        let _line = format!($($words)*);
+        LOGGED_LINES.fetch_add(1, Relaxed);
+    }};
+}
 
 include!("programs/shards.rs");
 
@@ -22,15 +32,47 @@ fn await_owners(servers: &Ensemble, owners: [&str; 4]) {
 }
 
 #[test]
-fn member_that_may_not_write_leaves_its_shards_to_the_others() {
+fn bad_shard_is_tried_rarely_while_the_others_go_on_and_recovers() {
     in_virtual_time(|sim| {
         let servers = sim.ensemble(Ensemble::builder());
-        let writer = only_writer_of(servers, "/app/results/0");
+        let operator = only_writer_of(servers, "/app/results/2");
         let stop_ann = start(servers.client().expect("serves"), "ann").expect("started");
-        let stop_bob = start(writer, "bob").expect("started");
+        let stop_bob = start(servers.client().expect("serves"), "bob").expect("started");
+        await_owners(servers, ["ann", "bob", "", "bob"]);
+        thread::sleep(Duration::from_secs(60));
+        for shard in [0, 1, 3] {
+            operator.set_data(&format!("/app/results/{shard}"), "", Version::Any).expect("open");
+        }
+        await_owners(servers, ["ann", "bob", "", "bob"]);
+        let logged = LOGGED_LINES.load(Relaxed);
+        assert!((2..=4).contains(&logged), "{logged} lines in a minute");
+
+        // The backoff delays neither a stop nor the hand-over.
+        let began = Instant::now();
+        stop_ann().expect("stopped");
+        await_owners(servers, ["bob", "bob", "", "bob"]);
+        assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+
+        operator.set_acl("/app/results/2", [Acl::world(Permissions::ALL)], 1).expect("its own");
         await_owners(servers, ["bob"; 4]);
-        assert_eq!(stop_ann().expect_err("refused").code(), Some(Code::NoAuth));
         stop_bob().expect("stopped");
+    });
+}
+
+#[test]
+fn refused_lock_of_a_shard_holds_up_only_one_member_until_the_repair() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder());
+        let operator = only_writer_of(servers, "/app/shards/locks/2");
+        let stop_ann = start(servers.client().expect("serves"), "ann").expect("started");
+        let stop_bob = start(servers.client().expect("serves"), "bob").expect("started");
+        thread::sleep(Duration::from_secs(20));
+        await_owners(servers, ["", "bob", "", "bob"]);
+        operator
+            .set_acl("/app/shards/locks/2", [Acl::world(Permissions::ALL)], 1)
+            .expect("its own");
+        await_owners(servers, ["ann", "bob", "ann", "bob"]);
+        stop_ann().and(stop_bob()).expect("stopped");
     });
 }
 
