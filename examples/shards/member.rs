@@ -5,7 +5,9 @@
 //!
 //! * The shares are uneven, as if each item were assigned at random.
 //! * Each owned item has a thread. Items stop one at a time, so keep the steps of the work short.
-//! * Only the assigned member campaigns, so stop a member whose work keeps failing.
+//! * Only the assigned member campaigns, so an item whose work fails stays with that member, which
+//!   repeats it after a backoff. Stop the member only for a fault of its own. If the item is at
+//!   fault, it would end each member in turn.
 //! * If the work returns early without `step_down`, its item stays owned and idle.
 //! * A new item starts only when its assigned member runs a release that knows the item.
 

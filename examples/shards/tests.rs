@@ -1,6 +1,7 @@
 //! Each item has one owner at a time, and only the items that move stop.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -45,6 +46,23 @@ fn items_of_an_expired_member_move_away_and_back() {
     fleet.check_change_of("ann");
     assert_ne!(zk.session_id(), first_session);
     fleet.stop();
+}
+
+#[test]
+fn item_that_fails_is_repeated_and_stops_no_other() {
+    static STARTS: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
+    let server = Server::start().unwrap();
+    let member = Member::start(&server.client().unwrap(), "/shards", "ann", 0..2, |item, hold| {
+        let earlier_starts = STARTS[item.parse::<usize>().unwrap()].fetch_add(1, SeqCst);
+        if item == "0" && earlier_starts == 0 {
+            return hold.step_down("a bad item");
+        }
+        hold.wait_stop(Duration::MAX);
+    });
+    let starts = || STARTS.each_ref().map(|count| count.load(SeqCst));
+    server.wait_until(Duration::from_secs(60), || starts() == [2, 1]).unwrap();
+    member.unwrap().stop().unwrap();
+    assert_eq!(starts(), [2, 1]);
 }
 
 struct Fleet {
