@@ -13,6 +13,7 @@ mod ensemble;
 #[cfg(not(mio_unsupported_force_poll_poll))]
 mod examples;
 mod faults;
+mod first_service;
 mod fixtures;
 #[cfg(not(mio_unsupported_force_poll_poll))]
 mod interop;

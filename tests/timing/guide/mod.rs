@@ -37,6 +37,9 @@ fn pages_have_the_programs_that_are_tested_here() {
         };
     }
     assert_copy!("", "first_service");
+    // `live::first_service` runs this function, because it needs a process of its own.
+    let main = include_str!("programs/first_service_main.rs");
+    assert!(include_str!("../../../src/guide/first_service.md").contains(main));
     assert_copy!("tasks/", "barriers");
     assert_copy!("tasks/", "fail_over");
     assert_copy!("tasks/", "leader");

@@ -10,6 +10,7 @@ fn start(zk: &Client, name: &str) -> Result<Latch> {
 }
 
 /// Closes the latch first, so that the next leader does not begin in the middle of a report.
+/// That close waits for the current report for up to 30 s.
 fn stop(zk: &Client, latch: Latch) -> Result<()> {
     let resigned = latch.close(CloseMode::NotifyLeader);
     zk.close().and(resigned)
