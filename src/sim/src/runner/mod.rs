@@ -187,6 +187,10 @@ impl Runner {
 
     /// Runs the seeds. Call it on the thread of a `#[test]`, or from `main`.
     ///
+    /// Each worker process repeats the program's earlier calls of `run`, so each further call about
+    /// doubles the time. Call it once in a test or program, or use [`check`](crate::check), whose
+    /// workers skip the earlier calls.
+    ///
     /// # Errors
     /// If a setting is invalid, the self-test fails, or the program cannot be started again. A seed
     /// that fails is not an error: see [`Report::failures`].
