@@ -43,11 +43,12 @@ fn exit_code_0_deletes_the_item_also_after_a_signal() {
 fn examples_run_as_printed_and_exit_as_their_jobs_do() {
     let main = r#"
         script backup.sh 'echo backup; exit 3'; script a 'echo piped'; script b 'cat; exit 4'
-        echo data >dump; script restore 'stty sane </dev/tty && cat; exit 5'
+        echo data >dump; gzip -k dump; script restore 'stty sane </dev/tty && cat; exit 5'
         zkctl lock --help | sed -n '/^  zkctl lock/{s/   .*//;p}' | while read -r line; do
             sh -c "$line"; echo $?
-        done"#;
-    check(Stdin::Terminal, main, "backup\n3\npiped\n4\ndata\n5");
+        done
+        zkctl lock /l -c 'timeout --foreground 60 ./restore <dump; exit' </dev/tty; echo $?"#;
+    check(Stdin::Terminal, main, "backup\n3\npiped\n4\ndata\n5\ndata\n5\ndata\n5");
 }
 
 #[test]

@@ -73,5 +73,5 @@ impl BackgroundGroup {
 const CAUSE: &str =
     "the command is stopped, because it cannot use the terminal while its stdin is a file or pipe";
 const REDIRECT_INSIDE: &str =
-    "end zkctl, and redirect inside the command: -c 'job <file' </dev/tty";
+    "end zkctl, and move the redirection or pipe into the command: -c 'job <file' </dev/tty";
 const AVOID_PROMPT: &str = "end zkctl, and run a command that does not use the terminal";

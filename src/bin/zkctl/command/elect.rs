@@ -21,7 +21,7 @@ use crate::style::Style;
 ///
 /// The leader passes SIGHUP on to its command, but SIGHUP ends a candidate that waits. To reload on
 /// all machines, send it to the command itself. Under nohup, zkctl ignores SIGHUP, and does not
-/// pass it on.
+/// pass it on. The command inherits that, so a shell script cannot trap SIGHUP there.
 #[derive(Args, Debug)]
 #[command(override_usage = "zkctl elect [OPTIONS] <PATH> -- <COMMAND>...")]
 pub(crate) struct Elect {
