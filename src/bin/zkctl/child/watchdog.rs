@@ -72,13 +72,13 @@ fn run(mark: &str, events: Events) {
         let has_exited = || started.is_some_and(|(first, _)| process_table::has_exited(first));
         match event {
             Event::Received(Message::Watch { first, group }) => started = Some((first, group)),
-            Event::Received(Message::Deadline(deadline)) => {
+            Event::Received(Message::Deadline(deadline)) if deadline.is_held => {
                 // zkctl does not know of this pause, and may have sent its own SIGCONT before it.
-                if let Some(mut members) = paused.take_if(|_| deadline.is_held) {
+                if let Some(mut members) = paused.take() {
                     members.signal(Signal::CONT);
                 }
             }
-            Event::Received(Message::Run { .. }) => {}
+            Event::Received(_) => {}
             // The background jobs of a command that exits by itself survive.
             Event::Missed(deadline) if !deadline.is_ending && has_exited() => {}
             Event::Missed(deadline) => match deadline.action {
