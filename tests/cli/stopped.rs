@@ -81,29 +81,43 @@ fn job_that_ignores_the_deadline_works_on() {
     check(&[DEFAULT, KILL_ALL], main, "works\n124");
 }
 
+/// The script calls `server down` and `server up`. A session survives that, however long it takes.
+fn check_with_restart(main: &str, expected: &str) {
+    let server = Server::start();
+    let function = r#"server() { touch $1; await "[ ! -e $1 ]"; }"#;
+    let home = Home::new(&format!("{FUNCTIONS}\n{function}\n{main}"));
+    let on_request = |name, action: &dyn Fn()| {
+        eventually(name, Duration::from_secs(90), || home.0.join(name).exists());
+        action();
+        std::fs::remove_file(home.0.join(name)).expect("our own directory");
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            on_request("down", &|| server.kill());
+            on_request("up", &|| server.launch());
+        });
+        home.shows(&Terminal::on(server.connect_string()), "", Stdin::Null, expected);
+    });
+}
+
 #[test]
 #[ignore = "takes long; use scripts/test"]
 fn paused_job_goes_on_if_the_lock_has_survived_and_is_paused_at_the_next_stop_too() {
-    let server = Server::start();
-    let home = Home::new(&format!(
-        "{FUNCTIONS}
-        hold 'sh loop; :' lock --on-suspend pause /l; touch held; await '[ -e down ]'
-        stop $zkctl; await '[ $(state) = paused ]'
-        kill -CONT $zkctl; sleep 1; state; touch resumed; await '[ $(state) = works ]'
-        stop $zkctl; next_holder; resume"
-    ));
-    let await_file =
-        |name| eventually(name, Duration::from_secs(90), || home.0.join(name).exists());
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            await_file("held");
-            server.kill();
-            std::fs::write(home.0.join("down"), "").expect("our own directory");
-            await_file("resumed");
-            server.launch();
-        });
-        home.shows(&Terminal::on(server.connect_string()), "", Stdin::Null, "paused\npaused\n124");
-    });
+    let main = "
+        hold 'sh loop; :' lock --on-suspend pause /l
+        server down; stop $zkctl; await '[ $(state) = paused ]'
+        kill -CONT $zkctl; sleep 1; state; server up; await '[ $(state) = works ]'
+        stop $zkctl; next_holder; resume";
+    check_with_restart(main, "paused\npaused\n124");
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn job_that_has_exited_before_its_pause_counts_if_the_lock_has_survived() {
+    let main = "
+        hold 'sh loop & until [ -e exit ]; do sleep .05; done; exit 3' lock --on-suspend pause /l
+        stop $zkctl; touch exit; server down; sleep 9; server up; resume; state";
+    check_with_restart(main, "3\nworks");
 }
 
 #[test]
