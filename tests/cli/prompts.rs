@@ -52,6 +52,27 @@ fn job_whose_clean_up_needs_the_terminal_is_killed_and_its_item_stays() {
 }
 
 #[test]
+#[ignore = "needs root; use scripts/test"]
+fn prompt_behind_runuser_or_su_is_reported_and_ended_by_one_signal() {
+    let main = r#"
+        echo "trap 'read _ </dev/tty; exit' INT; read _ </dev/tty" >asks
+        for wrapper in '/sbin/runuser -u nobody -- sh' 'su -s /bin/sh root'; do
+            start lock $flags /l -- $wrapper asks
+            await '[ -s notes ]'; end INT; head -n 1 notes
+        done"#;
+    with_and_without_kill_all(|flags| {
+        let home = Home::new(&format!("{FUNCTIONS}\n{main}"));
+        let prefix = format!("env --default-signal flags={flags}");
+        home.shows(
+            &Terminal::new(),
+            &prefix,
+            Stdin::Terminal,
+            &format!("137\n{CAUSE}[..]\n").repeat(2),
+        );
+    });
+}
+
+#[test]
 fn prompt_under_timeout_is_not_reported_but_can_be_ended() {
     let main = r#"
         echo 'echo $$ >pid; read _ </dev/tty' >asks

@@ -168,13 +168,24 @@ fn handled_signals(mut ignored: u128) -> impl Iterator<Item = i32> {
 
 /// Returns the mask of the ignored signals. Asking `sigaction` would need unsafe code.
 fn ignored_signals() -> u128 {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    if let Some(digits) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) {
-        return u128::from_str_radix(digits.trim(), 16).unwrap_or(0);
+    if let Some(ignored) = mask_in_proc("self", "SigIgn:") {
+        return ignored;
     }
     // Without /proc, a child shows whether it has inherited the protection of `nohup`.
     let probe = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).env_clear().status();
     if probe.is_ok_and(|status| status.success()) { mask(SIGHUP) } else { 0 }
+}
+
+/// Whether one of the signals waits for a process that blocks it. Only /proc can tell.
+pub(crate) fn is_any_pending(pid: i32, signals: &[i32]) -> bool {
+    let pending = mask_in_proc(&pid.to_string(), "ShdPnd:").unwrap_or(0);
+    signals.iter().any(|signal| pending & mask(*signal) != 0)
+}
+
+fn mask_in_proc(process: &str, field: &str) -> Option<u128> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let digits = status.lines().find_map(|line| line.strip_prefix(field))?;
+    u128::from_str_radix(digits.trim(), 16).ok()
 }
 
 fn mask(signal: i32) -> u128 {

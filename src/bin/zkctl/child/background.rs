@@ -14,6 +14,7 @@ use signal_hook::consts::{SIGTTIN, SIGTTOU};
 
 use crate::escape::Stderr;
 use crate::outage::would_output_stop_zkctl;
+use crate::signals::is_any_pending;
 
 /// Shared by the main thread and the thread that waits for the first process.
 pub(super) struct BackgroundGroup {
@@ -38,7 +39,9 @@ impl BackgroundGroup {
 
     /// Call it when `signal` has stopped the first process.
     pub(super) fn on_stop(&self, first: Pid, signal: i32) {
-        let is_from_terminal = matches!(signal, SIGTTIN | SIGTTOU);
+        // su and runuser block the terminal's signal, and stop themselves when their child stops.
+        let is_from_terminal = TERMINAL_SIGNALS.contains(&signal)
+            || is_any_pending(first.as_raw_pid(), &TERMINAL_SIGNALS);
         self.is_stopped_by_terminal.store(is_from_terminal, SeqCst);
         if !is_from_terminal {
             return;
@@ -69,6 +72,8 @@ impl BackgroundGroup {
         }
     }
 }
+
+const TERMINAL_SIGNALS: [i32; 2] = [SIGTTIN, SIGTTOU];
 
 const CAUSE: &str =
     "the command is stopped, because it cannot use the terminal while its stdin is a file or pipe";
