@@ -55,7 +55,9 @@ fn job_whose_clean_up_needs_the_terminal_is_killed_and_its_item_stays() {
 #[ignore = "needs root; use scripts/test"]
 fn prompt_behind_runuser_or_su_is_reported_and_ended_by_one_signal() {
     let main = r#"
-        echo "trap 'read _ </dev/tty; exit' INT; read _ </dev/tty" >asks
+        # The wrapper blocks its signals only after it has started the child.
+        echo 'until grep -q "^SigBlk:.*f.....$" /proc/$PPID/status; do sleep .05; done' >asks
+        echo "trap 'read _ </dev/tty; exit' INT; read _ </dev/tty" >>asks
         for wrapper in '/sbin/runuser -u nobody -- sh' 'su -s /bin/sh root'; do
             start lock $flags /l -- $wrapper asks
             await '[ -s notes ]'; end INT; head -n 1 notes
