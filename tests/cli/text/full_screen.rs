@@ -70,7 +70,7 @@ fn no_value_is_cut_without_a_mark() {
     );
     screen.press("Down d");
     screen.shows_part("日日-end ─┐");
-    screen.shows_part("日日…\n");
+    screen.shows_part("delete …日日日日日日日-end, its 1 child, and all below them?\n");
     screen.press("Escape");
     screen.shows_part("nothing was written");
     screen.press("n x y z");
