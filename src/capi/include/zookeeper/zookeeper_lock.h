@@ -32,7 +32,7 @@ int zkb_lock(zhandle_t *zh, const char *path, const char *name, int timeout_ms, 
  *
  * The first call starts a watch on the holder's node, so that later calls notice if an operator deletes the node. Each
  * call answers from what the client knows, so after a deletion one call may still return 1. Only the fence is exact.
- * The watch costs one event, and one request at the first call and then every 20 s, but no further round trip.
+ * The watch costs one event, and one request at the first call and then every 20 s.
  */
 int zkb_is_held(zhandle_t *zh, int64_t fence);
 
