@@ -1,5 +1,6 @@
 //! The time limits of the recipes, on the embedded server.
 
+mod abandoned_requests;
 mod barriers;
 mod deadlines;
 mod defaults;
