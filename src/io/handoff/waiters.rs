@@ -51,6 +51,11 @@ impl Waiters {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.lock().is_empty()
     }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.0.lock().len()
+    }
 }
 
 /// Keeps the calling thread in some lists of [`Waiters`], until this registration is dropped.
