@@ -59,6 +59,53 @@ fn bad_shard_is_tried_rarely_while_the_others_go_on_and_recovers() {
     });
 }
 
+/// Each reading of the clock takes virtual time. So the steps become rare if each shard's thread
+/// checks all shards.
+#[test]
+fn each_of_many_shards_makes_its_steps_as_often_as_one_of_few() {
+    // One seed, because that many threads take several seconds.
+    zookeeper_sim::check(1, |sim| {
+        let servers = sim.ensemble(Ensemble::builder());
+        let steps_of_each_shard = |count: u32| {
+            let zk = servers.client().expect("serves");
+            let shards = Partitioner::new(&zk, &format!("/{count}"), "ann", 0..count);
+            let member = shards.and_then(|it| it.start()).expect("started");
+            let share = member.acquire_timeout(LIMIT).expect("the only member");
+            let result = |shard| servers.node(&format!("/app/results/{shard}"));
+            let steps =
+                || (0..count).filter_map(result).map(|it| it.stat.version as u32).sum::<u32>();
+            let stop = AtomicBool::new(false);
+            thread::scope(|threads| {
+                threads.spawn(|| work(&share, "ann", &stop));
+                thread::sleep(Duration::from_secs(1));
+                let before = steps();
+                thread::sleep(Duration::from_secs(1));
+                stop.store(true, Relaxed);
+                (steps() - before) / count
+            })
+        };
+        let with_few = steps_of_each_shard(SHARDS);
+        let with_many = steps_of_each_shard(256);
+        assert!(2 * with_many > with_few, "{with_many} steps instead of {with_few}");
+    });
+}
+
+#[test]
+fn deleted_lock_of_one_shard_ends_the_work_on_the_whole_share() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder());
+        let stop = start(servers.client().expect("serves"), "ann").expect("started");
+        await_owners(servers, ["ann"; 4]);
+        let operator = servers.client().expect("serves");
+        let nodes = servers.children("/app/shards/locks/2").expect("locked");
+        operator.delete(&format!("/app/shards/locks/2/{}", nodes[0]), Version::Any).expect("open");
+        operator.set_data("/app/results/2", "", Version::Any).expect("open");
+        // The member acquires the next share only after all threads of this one have ended.
+        await_owners(servers, ["ann"; 4]);
+        stop().expect("stopped");
+    });
+}
+
 #[test]
 fn refused_lock_of_a_shard_holds_up_only_one_member_until_the_repair() {
     in_virtual_time(|sim| {
