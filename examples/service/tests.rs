@@ -10,6 +10,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
@@ -105,9 +106,37 @@ fn leader_steps_down_while_it_may_not_write_the_report() {
 }
 
 #[test]
+fn leader_steps_down_while_it_may_not_read_the_members() {
+    let server = Server::start().unwrap();
+    let operator = server.client().unwrap();
+    operator.ensure_path("/service/members").unwrap();
+    let unreadable = Acl::world(Permissions::CREATE | Permissions::DELETE | Permissions::ADMIN);
+    operator.set_acl("/service/members", [unreadable], Version::Any).unwrap();
+    let _a = Process::start(&server.connect_string(), "a");
+    // A term is too short to be seen, but its beginning and its end each raise the version.
+    let has_resigned = || server.node("/service/leader").is_some_and(|it| it.stat.cversion >= 2);
+    within(LIMIT, "it resigns", has_resigned);
+
+    operator.set_acl("/service/members", [Acl::open()], Version::Any).unwrap();
+    reports(&server, "a sees a");
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn outage_does_not_block_the_leader_in_a_read() {
+    let server = server_without_expiries();
+    let a = Process::start(&server.connect_string(), "a");
+    reports(&server, "a sees a");
+    let failures = || a.log().matches("no report").count();
+    let earlier = failures();
+    server.members()[0].stop().unwrap();
+    // With the call timeout of 30 s, this would take two minutes.
+    within(LIMIT, "four attempts", || failures() >= earlier + 4);
+}
+
+#[test]
 fn sigterm_ends_a_leader_and_its_session() {
-    // A session lasts at least two ticks, so this one cannot end by its timeout.
-    let server = Ensemble::builder().tick(5 * LIMIT).start().unwrap();
+    let server = server_without_expiries();
     let a = Process::start(&server.connect_string(), "a");
     reports(&server, "a sees a");
     a.ends_at_sigterm();
@@ -142,6 +171,11 @@ fn sigterm_ends_a_leader_whose_server_has_just_frozen() {
     a.ends_at_sigterm();
 }
 
+/// A session lasts at least two ticks, so none ends by its timeout during a test.
+fn server_without_expiries() -> Ensemble {
+    Ensemble::builder().tick(5 * LIMIT).start().unwrap()
+}
+
 #[track_caller]
 fn reports(servers: &Ensemble, text: &str) {
     let report = || servers.node("/service/report")?.data;
@@ -166,19 +200,35 @@ fn within(limit: Duration, what: &str, mut is_so: impl FnMut() -> bool) {
 struct Process {
     child: Child,
     address: String,
+    log: Arc<Mutex<String>>,
 }
 
 impl Process {
     fn start(servers: &str, name: &str) -> Self {
         // This test is target/debug/deps/service-….
         let program = env::current_exe().unwrap().parent().unwrap().join("../examples/service");
-        let child = Command::new(program).args([servers, name]).stdout(Stdio::piped()).spawn();
-        let child = child.expect("`cargo build --example service` makes it");
-        let mut process = Self { child, address: String::new() };
+        let mut command = Command::new(program);
+        command.args([servers, name]).env_remove("RUST_LOG");
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = command.spawn().expect("`cargo build --example service` makes it");
+        let mut process = Self { child, address: String::new(), log: Arc::default() };
+        let stderr = BufReader::new(process.child.stderr.take().unwrap());
+        let log = process.log.clone();
+        thread::spawn(move || {
+            for line in stderr.lines().map_while(Result::ok) {
+                eprintln!("{line}");
+                log.lock().unwrap().push_str(&format!("{line}\n"));
+            }
+        });
         let mut line = String::new();
         BufReader::new(process.child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
         process.address = line.split('/').nth(2).expect("http://ADDRESS/").to_owned();
         process
+    }
+
+    /// Returns what the process has written to stderr so far.
+    fn log(&self) -> String {
+        self.log.lock().unwrap().clone()
     }
 
     fn get(&self, path: &str) -> (u16, String) {
