@@ -122,6 +122,24 @@ fn leader_steps_down_while_it_may_not_read_the_members() {
 }
 
 #[test]
+fn restarted_member_is_named_once() {
+    let server = server_without_expiries();
+    let a = Process::start(&server.connect_string(), "a");
+    reports(&server, "a sees a");
+    let b = Process::start(&server.connect_string(), "b");
+    reports(&server, "a sees a, b");
+    drop(b);
+
+    let b = Process::start(&server.connect_string(), "b");
+    b.becomes_ready();
+    // A report that names c has both nodes of b.
+    let _c = Process::start(&server.connect_string(), "c");
+    reports(&server, "a sees a, b, c");
+    a.shows("members: a, b, c\n");
+    assert_eq!(server.children("/service/members").unwrap().len(), 4);
+}
+
+#[test]
 #[ignore = "takes long; use scripts/test"]
 fn outage_does_not_block_the_leader_in_a_read() {
     let server = server_without_expiries();
