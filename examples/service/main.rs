@@ -4,7 +4,7 @@
 //! Run it: `cargo run --features testing --example service [-- host:port [name [address]]]`
 //!
 //! It prints the address of its pages, by default a free port of 127.0.0.1. Ctrl-C or SIGTERM stops
-//! it. `RUST_LOG=info` shows the client's log.
+//! it. It prints the client's warnings, and `RUST_LOG=info` shows more.
 //!
 //! | file | what it does |
 //! |---|---|

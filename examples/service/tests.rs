@@ -153,6 +153,17 @@ fn outage_does_not_block_the_leader_in_a_read() {
 }
 
 #[test]
+fn refused_election_is_logged_by_default() {
+    let server = Server::start().unwrap();
+    let operator = server.client().unwrap();
+    operator.ensure_path("/service/leader").unwrap();
+    operator.set_acl("/service/leader", [Acl::world(Permissions::READ)], Version::Any).unwrap();
+    let a = Process::start(&server.connect_string(), "a");
+    let is_warning = |line: &str| line.contains("WARN") && line.contains("/service/leader");
+    within(LIMIT, "a warning", || a.log().lines().any(is_warning));
+}
+
+#[test]
 fn sigterm_ends_a_leader_and_its_session() {
     let server = server_without_expiries();
     let a = Process::start(&server.connect_string(), "a");
