@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::testing::Server;
-use zookeeper_blocking::{Client, Loss, Session};
+use zookeeper_blocking::{Acl, Client, Loss, Permissions, Session, Version};
 
 use crate::member::{Member, assignee};
 
@@ -46,6 +46,41 @@ fn items_of_an_expired_member_move_away_and_back() {
     fleet.check_change_of("ann");
     assert_ne!(zk.session_id(), first_session);
     fleet.stop();
+}
+
+#[test]
+fn fleet_works_again_after_its_members_were_unreadable() {
+    // With the second permissions, the members cannot even delete their nodes.
+    for (permissions, nodes_left) in [
+        (Permissions::CREATE | Permissions::DELETE | Permissions::ADMIN, 0),
+        (Permissions::ADMIN, 2),
+    ] {
+        let mut fleet = Fleet::new();
+        let network = fleet.server.proxy().unwrap();
+        for name in ["ann", "bob"] {
+            fleet.join(name, &network.client().unwrap());
+        }
+        let operator = fleet.server.client().unwrap();
+        operator.set_acl("/shards/members", [Acl::world(permissions)], Version::Any).unwrap();
+        // After a reconnect, the members read the list at once.
+        network.cut();
+        let have_left = || {
+            fleet.log.lock().unwrap().working.is_empty()
+                && fleet.server.children("/shards/members").unwrap().len() == nodes_left
+        };
+        fleet.server.wait_until(Duration::from_secs(60), have_left).unwrap();
+
+        let repaired = operator.set_acl("/shards/members", [Acl::open()], Version::Any).unwrap();
+        let has_joined = |name| {
+            let node = fleet.server.node(&format!("/shards/members/{name}"));
+            node.is_some_and(|node| node.stat.czxid > repaired.pzxid)
+        };
+        let have_joined = || has_joined("ann") && has_joined("bob");
+        fleet.server.wait_until(Duration::from_secs(60), have_joined).unwrap();
+        fleet.owners.clear();
+        fleet.check_change_of("ann");
+        fleet.stop();
+    }
 }
 
 #[test]
