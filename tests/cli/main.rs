@@ -39,6 +39,7 @@ mod saved;
 mod screen;
 mod scripts;
 mod serve;
+mod several_addresses;
 mod shell;
 mod stopped;
 mod subtrees;
