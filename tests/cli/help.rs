@@ -210,6 +210,19 @@ fn help_of_lock_begins_with_an_example_and_has_the_details_after_the_options() {
 }
 
 #[test]
+fn help_of_lock_has_the_token_on_its_first_screen_and_names_the_page_of_limits() {
+    Terminal::new().shows(&format!(
+        r"
+        $ zkctl lock --help | fold -sw 80 | head -24 | grep -o ZKCTL_LOCK_TOKEN
+        ZKCTL_LOCK_TOKEN
+        $ cd '{}' && head -1 $(zkctl lock --help | grep -o 'src/[a-z_/]*\.md')
+        # Jobs under zkctl
+        ",
+        env!("CARGO_MANIFEST_DIR")
+    ));
+}
+
+#[test]
 fn help_says_when_a_quota_warns_and_what_removing_a_barrier_deletes() {
     Terminal::new().shows(
         r"
