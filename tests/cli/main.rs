@@ -10,6 +10,7 @@ mod advice;
 mod ambiguity;
 mod barriers_and_counters;
 mod bench;
+mod closed_pipes;
 mod copies;
 mod directories;
 mod elections;

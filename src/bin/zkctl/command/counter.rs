@@ -35,6 +35,10 @@ struct CounterRecord {
 }
 
 impl Counter {
+    pub(super) fn only_prints(&self) -> bool {
+        self.summand.is_none() && self.set.is_none()
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let counter = CounterRecipe::<i64>::new(context.client()?, &context.path(&self.path))?;
         let counter = counter.name_style(self.style.into());

@@ -17,6 +17,10 @@ pub(crate) struct Man {
 }
 
 impl Man {
+    pub(super) fn only_prints(&self) -> bool {
+        self.directory.is_none()
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let definition = args::Args::command();
         let Some(directory) = self.directory else {

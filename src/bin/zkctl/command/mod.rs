@@ -63,6 +63,9 @@ macro_rules! commands {
 
         impl Command {
             pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+                if !self.only_prints() {
+                    context.output.go_on_without_reader();
+                }
                 match self {
                     $(Self::$name(command) => command.run(context),)*
                 }
@@ -160,6 +163,42 @@ impl Command {
             Self::SetAcl(set_acl) => set_acl.as_request(),
             Self::Stat(stat) => Some(stat),
             _ => None,
+        }
+    }
+
+    /// Whether the command changes nothing and has no verdict, so that it is useless without a
+    /// reader of stdout.
+    pub(crate) fn only_prints(&self) -> bool {
+        match self {
+            Self::Completions(_)
+            | Self::Config(_)
+            | Self::Du(_)
+            | Self::Export(_)
+            | Self::Find(_)
+            | Self::Get(_)
+            | Self::GetAcl(_)
+            | Self::GetAllChildrenNumber(_)
+            | Self::GetEphemerals(_)
+            | Self::Grep(_)
+            | Self::ListQuota(_)
+            | Self::Ls(_)
+            | Self::Owner(_)
+            | Self::Stat(_)
+            | Self::Sync(_)
+            | Self::Tree(_)
+            | Self::WhoAmI(_) => true,
+            Self::Acl(acl) => acl.only_prints(),
+            Self::AddWatch(add) => add.watch.only_prints(),
+            Self::Counter(counter) => counter.only_prints(),
+            Self::Elect(elect) => elect.only_prints(),
+            Self::Env(env) => env.only_prints(),
+            Self::Lock(lock) => lock.only_prints(),
+            Self::Man(man) => man.only_prints(),
+            Self::Party(party) => party.only_prints(),
+            Self::Quota(quota) => quota.only_prints(),
+            Self::Service(service) => service.only_prints(),
+            Self::Watch(watch) => watch.only_prints(),
+            _ => false,
         }
     }
 }

@@ -74,6 +74,10 @@ struct MemberRecord {
 }
 
 impl Party {
+    pub(super) fn only_prints(&self) -> bool {
+        matches!(self.action, Action::List { .. })
+    }
+
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         match self.action {
             Action::Join { party, name, outage, command } => {

@@ -84,6 +84,9 @@ pub(crate) struct Output {
     pub(crate) has_progress: bool,
     writer: RefCell<BufWriter<Stdout>>,
     is_mid_line: Cell<bool>,
+    /// Whether a write fails if the reader of stdout has left.
+    fails_without_reader: Cell<bool>,
+    has_reader_left: Cell<bool>,
 }
 
 #[derive(Clone)]
@@ -112,6 +115,8 @@ impl Output {
             has_progress: !args.no_progress && io::stderr().is_terminal(),
             writer: RefCell::new(BufWriter::with_capacity(64 << 10, io::stdout())),
             is_mid_line: Cell::new(false),
+            fails_without_reader: Cell::new(true),
+            has_reader_left: Cell::new(false),
         }
     }
 
@@ -132,9 +137,18 @@ impl Output {
                 line_output.has_colors
             },
             has_progress: self.has_progress && line_output.has_progress,
-            writer: line_output.writer,
-            is_mid_line: line_output.is_mid_line,
+            ..line_output
         }
+    }
+
+    /// Discards the output if the reader of stdout leaves, so that the command reaches its verdict.
+    pub(crate) fn go_on_without_reader(&self) {
+        self.fails_without_reader.set(false);
+    }
+
+    /// Whether a write has found that the reader of stdout has left.
+    pub(crate) fn has_reader_left(&self) -> bool {
+        self.has_reader_left.get()
     }
 
     /// Prints `record`: as `text`, or its fields if `--json` or `--format` was given.
@@ -202,6 +216,14 @@ impl Output {
         &self,
         write: impl FnOnce(&mut BufWriter<Stdout>) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        write(&mut self.writer.borrow_mut()).map_err(|error| Failure::io("stdout", error))
+        if !self.has_reader_left() {
+            match write(&mut self.writer.borrow_mut()) {
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                    self.has_reader_left.set(true);
+                }
+                written => return written.map_err(|error| Failure::io("stdout", error)),
+            }
+        }
+        if self.fails_without_reader.get() { Err(Failure::BrokenPipe) } else { Ok(()) }
     }
 }

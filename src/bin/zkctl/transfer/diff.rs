@@ -38,6 +38,10 @@ pub(crate) fn diff(
         }
         report.add(&step)?;
         listing.add(&step)?;
+        // Only differences are printed, so the verdict is known.
+        if context.output.has_reader_left() {
+            return Err(Failure::No);
+        }
         if let Step::Spare { has_data: false, .. } = step {
             spared += 1;
         }

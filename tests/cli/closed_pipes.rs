@@ -1,0 +1,152 @@
+//! The reader of stdout has left, as `head` does.
+
+use std::fs;
+
+use crate::support::proxy::Proxy;
+use crate::support::server::Server;
+use crate::terminal::Terminal;
+
+/// Runs its arguments with a pipe as stdout, whose reader has left before they start.
+const UNREAD: &str = r#"
+mkfifo pipe; exec 3<>pipe >pipe 3<&-; rm pipe
+exec timeout 300 "$@"
+"#;
+
+/// Creates the node /n, with children whose paths fill zkctl's buffer twice.
+const LARGE: &str = "(echo create /n; seq -f 'create /n/%0200.0f' 700) | zkctl txn >/dev/null";
+
+/// The commands run in `$TMP`. In them, `unread COMMAND` runs a command without a reader.
+#[track_caller]
+fn shows(terminal: &Terminal, expected: &str) {
+    fs::write(terminal.directory.join("unread"), UNREAD).expect("our own directory");
+    let in_directory = "$ cd $TMP; unread() { bash unread \"$@\"; }; ";
+    terminal.shows(&expected.replace("$ ", in_directory));
+}
+
+/// Lines that only print, if the nodes of [`NODES`] exist.
+const PRINTING_LINES: &str = "\
+ls /
+ls -R /
+get /a
+stat /a
+tree /
+find /
+grep x /
+du /
+export /a
+acl get /a
+getAcl /a
+getAllChildrenNumber /
+getEphemerals
+whoami
+config -s
+sync
+counter /c
+env /a
+lock --list /a
+elect --list /a
+elect --observe /a
+party list /a
+service find /a
+watch -i /a
+man
+completions bash
+";
+
+const NODES: &str = "zkctl set -c /a/b x; zkctl set /a x";
+
+#[test]
+fn command_that_only_prints_ends_with_0() {
+    let terminal = Terminal::new();
+    fs::write(terminal.directory.join("lines"), PRINTING_LINES).expect("our own directory");
+    shows(
+        &terminal,
+        &format!(
+            "
+            $ {NODES}
+            $ while read line; do unread zkctl $line 2>/dev/null || echo $line: $?; done <lines
+            "
+        ),
+    );
+}
+
+#[test]
+fn listing_keeps_its_0_although_a_node_may_not_be_read() {
+    shows(
+        &Terminal::new(),
+        &format!(
+            "
+            $ {LARGE}; zkctl create /a x world:anyone:a
+            /a
+            $ zkctl ls -R / >/dev/null 2>&1
+            [7]
+            $ for verb in 'ls -R' tree find; do unread zkctl $verb / 2>/dev/null; echo $?; done
+            0
+            0
+            0
+            "
+        ),
+    );
+}
+
+#[test]
+fn diff_exits_with_1_only_if_the_sides_differ() {
+    shows(
+        &Terminal::new(),
+        &format!(
+            "
+            $ {LARGE}; zkctl set -c /empty ''; zkctl set -c /small/x 1
+            $ unread zkctl diff /n /empty
+            [1]
+            $ unread zkctl diff /empty /n
+            [1]
+            $ unread zkctl diff /small /empty
+            [1]
+            $ unread zkctl diff /n /n
+            "
+        ),
+    );
+}
+
+#[test]
+fn dead_server_is_reported_by_status_and_4lw() {
+    let server = Server::start();
+    let dead = Proxy::start(server.address());
+    dead.refuse();
+    shows(
+        &Terminal::on(server.connect_string()),
+        &format!(
+            "
+            $ unread zkctl status && unread zkctl 4lw ruok
+            $ unread zkctl -z $ZKCTL_CONNECT,{dead} status
+            zkctl: {dead}: [..]
+            [1]
+            $ unread zkctl -z $ZKCTL_CONNECT,{dead} 4lw ruok
+            zkctl: {dead}: [..]
+            [8]
+            ",
+            dead = dead.address(),
+        ),
+    );
+}
+
+#[test]
+fn dry_run_reports_a_failure_behind_its_output() {
+    shows(
+        &Terminal::new(),
+        &format!(
+            "
+            $ {LARGE}; zkctl set -c /n/z 1; zkctl set -c /to/z 2
+            $ unread zkctl cp -rn /n /to
+            zkctl: /to/z: the node exists, but differs (-f overwrites it)
+            zkctl: /to: [..]
+            [4]
+            $ unread zkctl rm -rn /n /none
+            zkctl: /none: no such node
+            [3]
+            $ unread zkctl mirror -n /n /to && unread zkctl rm -rn /n
+            zkctl: /to: [..]
+            "
+        ),
+    );
+}
