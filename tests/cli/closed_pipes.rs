@@ -150,3 +150,43 @@ fn dry_run_reports_a_failure_behind_its_output() {
         ),
     );
 }
+
+#[test]
+fn command_that_could_not_do_its_work_exits_with_141() {
+    shows(
+        &Terminal::new(),
+        "
+        $ zkctl queue put /q item; unread zkctl queue take /q; echo $?; zkctl queue take -n /q
+        141
+        item
+        $ head -c 200000 /dev/zero | zkctl queue put /q -; unread zkctl queue take /q; echo $?; zkctl queue take -n /q | wc -c
+        141
+        200000
+        $ zkctl queue put --style kazoo-plain /p item; unread zkctl queue take --style kazoo-plain /p
+        [141]
+        $ unread zkctl create -e /a; echo $?; zkctl exists /a
+        141
+        [1]
+        $ unread zkctl party join /party; echo $?; zkctl party list /party
+        141
+        $ unread zkctl service register /services web
+        [141]
+        $ unread zkctl serve --listen 127.0.0.1:0 2>/dev/null
+        [141]
+        ",
+    );
+}
+
+#[test]
+fn write_that_is_done_exits_with_0() {
+    shows(
+        &Terminal::new(),
+        "
+        $ unread zkctl create /a && unread zkctl counter /c 5 && echo create /b | unread zkctl txn
+        $ zkctl ls /
+        a
+        b
+        c
+        ",
+    );
+}

@@ -12,6 +12,7 @@ use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use signal_hook::consts::SIGPIPE;
 
 pub(crate) use hex::{hex_dump, hex_dump_within};
 pub(crate) use node::{Hex, Node, counted, format_stat, parse_id, shortened, time};
@@ -206,6 +207,12 @@ impl Output {
     /// Writes the buffered output. A command that prints events calls this after each event.
     pub(crate) fn flush(&self) -> Result<(), Failure> {
         self.write(|writer| writer.flush())
+    }
+
+    /// Writes output without which the command's work is useless. Fails if the reader has left.
+    pub(crate) fn flush_to_reader(&self) -> Result<(), Failure> {
+        self.flush()?;
+        if self.has_reader_left() { Err(Failure::of_signal(SIGPIPE)) } else { Ok(()) }
     }
 
     fn escape(&self, to: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
