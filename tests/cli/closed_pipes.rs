@@ -190,3 +190,88 @@ fn write_that_is_done_exits_with_0() {
         ",
     );
 }
+
+const SKIPPED: &str = "stdout is closed, so the script has ended before this line";
+
+#[test]
+fn batch_runs_no_further_line_and_names_the_first_that_matters() {
+    shows(
+        &Terminal::new(),
+        &format!(
+            r"
+            $ seq -f 'create /n%.0f' 300 >s; unread zkctl batch s; echo $?; zkctl ls /
+            zkctl: line 2: {SKIPPED}
+            141
+            n1
+            $ printf 'export /n1\n\nls /\ndeleteall /n1\n' >s; cat s | unread zkctl batch
+            zkctl: line 4: {SKIPPED}
+            [141]
+            $ echo export /n1 >inner; printf 'batch inner\nrm /n1\n' | unread zkctl batch
+            zkctl: line 2: {SKIPPED}
+            [141]
+            $ {LARGE}; printf 'rm -rn /n\nrm /n1\n' | unread zkctl batch
+            zkctl: line 2: {SKIPPED}
+            [141]
+            $ for line in 'exists /n1' 'counter /c 1' 'lock /l -- true' 'acl set /n1 world:anyone:r'; do printf 'ls /\n%s\n' {line} | unread zkctl batch 2>/dev/null; echo -n $?,; done
+            141,141,141,141,
+            $ zkctl ls /
+            n
+            n1
+            ",
+            line = r#""$line""#,
+        ),
+    );
+}
+
+#[test]
+fn batch_looks_at_the_whole_of_a_file() {
+    for printing_lines in [2, 20_000] {
+        let last = printing_lines + 1;
+        shows(
+            &Terminal::new(),
+            &format!(
+                "
+                $ yes ls / | head -{printing_lines} >s; zkctl create /a; echo -n rm /a >>s
+                /a
+                $ unread zkctl batch s; echo $?; unread zkctl batch <s; echo $?; zkctl exists /a
+                zkctl: line {last}: {SKIPPED}
+                141
+                zkctl: line {last}: {SKIPPED}
+                141
+                "
+            ),
+        );
+    }
+}
+
+#[test]
+fn batch_of_which_only_printing_lines_are_left_ends_with_0() {
+    let terminal = Terminal::new();
+    let others = "cd /a\npwd\nhelp get\naddauth digest a:b\nversion\nquit\nrm /a/b\n";
+    fs::write(terminal.directory.join("s"), [PRINTING_LINES, others].concat())
+        .expect("our own directory");
+    shows(
+        &terminal,
+        &format!(
+            "
+            $ {NODES}; unread zkctl batch s && cat s | unread zkctl batch && zkctl exists /a/b
+            $ yes ls / | unread zkctl batch
+            "
+        ),
+    );
+}
+
+#[test]
+fn scripts_that_go_on_after_a_failure_run_all_lines() {
+    shows(
+        &Terminal::new(),
+        r#"
+        $ for how in 'batch -k' shell zkcli; do seq -f "create /${how:0:1}%.0f" 50 | unread zkctl $how; echo $?; done
+        0
+        0
+        0
+        $ zkctl ls / | wc -l
+        150
+        "#,
+    );
+}
