@@ -36,6 +36,7 @@ mod private_nodes;
 mod prompts;
 mod queues;
 mod refusals;
+mod repeated_signals;
 mod saved;
 mod screen;
 mod scripts;

@@ -29,7 +29,7 @@ fn terminal_with_twins() -> Terminal {
 }
 
 /// Returns a proxy before the terminal's server, and the connect string that leads through it.
-fn proxy_for(terminal: &Terminal) -> (Proxy, String) {
+pub(crate) fn proxy_for(terminal: &Terminal) -> (Proxy, String) {
     let proxy = Proxy::start(terminal.chroot.server().address());
     let connect = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
     (proxy, connect)
