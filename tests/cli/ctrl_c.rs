@@ -1,0 +1,106 @@
+//! Ctrl-C on a real terminal, which sends SIGINT to each process in its foreground.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use crate::support::wait::eventually;
+use crate::terminal::Terminal;
+
+/// `sh job` prints "ready", and runs until a signal ends it.
+const JOB: &str = "echo ready; exec sleep 300";
+/// `sh handler` uses Ctrl-C itself, works on for a while, and then succeeds.
+const HANDLER: &str =
+    "trap 'sleep .5; exit 0' INT; echo ready; for _ in $(seq 3000); do sleep .1; done";
+
+/// Only a failing test waits for all of it.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A script of bash on a terminal of its own.
+struct Script<'a> {
+    terminal: &'a Terminal,
+    process: Child,
+}
+
+impl<'a> Script<'a> {
+    fn start(terminal: &'a Terminal, main: &str) -> Self {
+        for (name, text) in [("main", main), ("job", JOB), ("handler", HANDLER)] {
+            fs::write(terminal.directory.join(name), text).expect("our own directory");
+        }
+        let shown = File::create(terminal.directory.join("shown")).expect("our own directory");
+        let line = "cd $TMP; SHELL=/bin/bash exec env --default-signal script -qefc 'exec bash main' /dev/null";
+        let process = terminal.command(line).stdin(Stdio::piped()).stdout(shown).spawn();
+        Self { terminal, process: process.expect("a shell") }
+    }
+
+    fn text(&self) -> String {
+        fs::read_to_string(self.terminal.directory.join("shown")).expect("text").replace('\r', "")
+    }
+
+    /// Presses Ctrl-C once the terminal shows `cue`. Returns when the signal is sent.
+    #[track_caller]
+    fn interrupt_at(&mut self, cue: &str) {
+        eventually(&format!("it shows {cue:?}"), PATIENCE, || self.text().contains(cue));
+        self.process.stdin.as_mut().expect("piped").write_all(b"\x03").expect("it reads");
+        // The echo is lost if the terminal closes first.
+        eventually("the key has arrived", PATIENCE, || {
+            self.text().contains("^C") || self.has_ended()
+        });
+    }
+
+    fn has_ended(&mut self) -> bool {
+        self.process.try_wait().expect("our own child").is_some()
+    }
+
+    /// Waits for the end, and returns what the terminal shows.
+    #[track_caller]
+    fn end(mut self) -> String {
+        eventually("the script ends", PATIENCE, || self.has_ended());
+        self.text()
+    }
+}
+
+impl Drop for Script<'_> {
+    fn drop(&mut self) {
+        // The terminal closes, and its processes get SIGHUP.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Returns what the terminal shows at the end.
+#[track_caller]
+fn interrupted(terminal: &Terminal, main: &str, cue: &str) -> String {
+    let mut script = Script::start(terminal, main);
+    script.interrupt_at(cue);
+    script.end()
+}
+
+const SCRIPT_COMMANDS: [&str; 4] = ["batch s", "batch -k s", "shell <s", "batch -k outer"];
+
+/// Runs the job in a script `s` of zkctl, whose next line creates the node /next.
+fn in_script(job: &str, command: &str) -> String {
+    format!(
+        "printf 'lock /l -- sh {job}\\ncreate /next\\n' >s; echo batch -k s >outer
+        zkctl {command}"
+    )
+}
+
+#[test]
+fn script_of_zkctl_ends_with_its_job() {
+    for command in SCRIPT_COMMANDS {
+        let terminal = Terminal::new();
+        interrupted(&terminal, &in_script("job", command), "ready");
+        terminal.shows("$ zkctl ls /\nl");
+    }
+}
+
+#[test]
+fn ctrl_c_that_a_job_uses_ends_nothing() {
+    for command in SCRIPT_COMMANDS.into_iter().chain(["lock /l -- sh handler && echo /next"]) {
+        let main = format!("{}\necho bash goes on after $?", in_script("handler", command));
+        let shown = interrupted(&Terminal::new(), &main, "ready");
+        assert!(shown.ends_with("/next\nbash goes on after 0\n"), "{command}: {shown}");
+    }
+}
