@@ -5,7 +5,10 @@ use std::io::Write;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use crate::copies::proxy_for;
+use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::eventually;
+use crate::support::wire::op;
 use crate::terminal::Terminal;
 
 /// `sh job` prints "ready", and runs until a signal ends it.
@@ -102,5 +105,24 @@ fn ctrl_c_that_a_job_uses_ends_nothing() {
         let main = format!("{}\necho bash goes on after $?", in_script("handler", command));
         let shown = interrupted(&Terminal::new(), &main, "ready");
         assert!(shown.ends_with("/next\nbash goes on after 0\n"), "{command}: {shown}");
+    }
+}
+
+#[test]
+fn job_does_not_start_after_ctrl_c() {
+    for command in ["lock", "lock --kill-all", "elect"] {
+        let terminal = Terminal::new();
+        terminal.shows("$ zkctl create /l\n/l");
+        let (proxy, connect) = proxy_for(&terminal);
+        // The first listing finds the contenders. The second sets the watch on the job's node, when
+        // zkctl already takes the signals for the job.
+        proxy.once(Way::ToClient, Pick::Op(op::GET_CHILDREN), 2, Act::Hold);
+        let main = format!("zkctl -z {connect} {command} /l -- echo job runs");
+        let mut script = Script::start(&terminal, &main);
+        proxy.wait_caught(1);
+        script.interrupt_at("");
+        proxy.release(Way::ToClient);
+        assert_eq!(script.end(), "^C", "{command}");
+        terminal.shows("$ zkctl ls /l");
     }
 }
