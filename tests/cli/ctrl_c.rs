@@ -126,3 +126,79 @@ fn job_does_not_start_after_ctrl_c() {
         terminal.shows("$ zkctl ls /l");
     }
 }
+
+/// Runs a command in perl, which tells a death by a signal from an exit code, unlike a shell.
+const ENDING: &str = r#"trap : INT; ending() { perl -e 'system @ARGV; print "signal ", $? & 127, ", code ", $? >> 8' "$@"; }"#;
+
+#[test]
+fn loop_in_bash_ends() {
+    for wrapper in ["flock file", "zkctl lock /l --", "</dev/null zkctl lock --kill-all /l --"] {
+        let main = format!("for job in 'sh job' 'echo next'; do {wrapper} $job; done");
+        let shown = interrupted(&Terminal::new(), &main, "ready");
+        assert!(!shown.contains("next"), "{wrapper}: {shown}");
+    }
+}
+
+#[test]
+fn each_kind_of_command_dies_of_sigint() {
+    for (command, cue) in [
+        ("lock /l -- sh job", "ready"),
+        ("lock /l -- sh job </dev/null", "ready"),
+        ("lock --kill-all /l -- sh job", "ready"),
+        ("lock /l -c \"trap 'exit 130' INT; sh job\"", "ready"),
+        ("elect --repeat /e -- sh job", "ready"),
+        ("barrier enter /b 1 -- sh job", "ready"),
+        ("queue take /q -- sh job", "ready"),
+        ("party join /p -- sh job", "ready"),
+        ("watch -i /q -- sh job", "ready"),
+        ("serve -- sh job", "ready"),
+        ("batch -k script", "ready"),
+        ("watch -i /q", "exists"),
+        ("create -e /node", "/node"),
+        ("rm -r --max-nodes 1 /q", "[y/N]"),
+    ] {
+        let terminal = Terminal::new();
+        terminal.shows("$ zkctl queue put /q item; echo lock /l -- sh job >$TMP/script");
+        let shown = interrupted(&terminal, &format!("{ENDING}; ending zkctl {command}"), cue);
+        assert!(shown.ends_with("signal 2, code 0"), "{command}: {shown}");
+    }
+}
+
+#[test]
+fn waiter_leaves_the_lock_before_it_dies() {
+    let main = format!(
+        "{ENDING}; (setsid zkctl lock /l -- zkctl wait -w 5m /end </dev/null &)
+        zkctl wait /l --children 1; ending zkctl lock -v /l -- true"
+    );
+    let terminal = Terminal::new();
+    let mut script = Script::start(&terminal, &main);
+    eventually("it waits", PATIENCE, || script.text().contains("waiting for"));
+    terminal.shows("$ zkctl wait -w 1m /l --children 2");
+    script.interrupt_at("");
+    assert!(script.end().ends_with("signal 2, code 0"));
+    terminal.shows("$ zkctl ls /l | wc -l; zkctl create /end\n1\n/end");
+}
+
+#[test]
+fn job_that_handles_ctrl_c_decides_the_exit_code() {
+    let main = format!("{ENDING}; ending zkctl lock /l -c \"trap 'sleep .5; exit 3' INT; sh job\"");
+    let shown = interrupted(&Terminal::new(), &main, "ready");
+    assert!(shown.ends_with("signal 0, code 3"), "{shown}");
+}
+
+#[test]
+fn signal_from_a_program_gives_an_exit_code_also_on_a_terminal() {
+    for (signal, code) in [("INT", 130), ("TERM", 143)] {
+        for command in ["create -e /node", "lock /l -- sh job"] {
+            let main = format!(
+                "{ENDING}; ending sh -c 'echo $$ >pid; exec zkctl {command} >out </dev/null'"
+            );
+            let terminal = Terminal::new();
+            let script = Script::start(&terminal, &main);
+            let out = terminal.directory.join("out");
+            eventually("it runs", PATIENCE, || out.metadata().is_ok_and(|out| out.len() > 0));
+            terminal.shows(&format!("$ kill -{signal} $(<$TMP/pid)"));
+            assert_eq!(script.end(), format!("signal 0, code {code}"), "{command}");
+        }
+    }
+}
