@@ -8,6 +8,7 @@
 
 mod differential;
 mod examples;
+mod hosts;
 mod install;
 mod locks;
 mod merging;

@@ -42,6 +42,13 @@ pub(crate) fn compile(source: &Path, program: &Path, library: &Path) {
         // Such a program has copies of the library's constants.
         compiler.args(["-fno-pie", "-no-pie"]);
     }
+    if program.ends_with("plugin") {
+        compiler.args(["-shared", "-fPIC"]);
+    }
+    if program.ends_with("loader") || program.ends_with("linked_loader") {
+        // The first uses nothing of the library, so that only its plugin loads it.
+        compiler.args(["-Wl,--as-needed", "-ldl"]);
+    }
     if Checker::chosen() == Some(Checker::AddressSanitizer) {
         compiler.args(["-fsanitize=address", "-fno-omit-frame-pointer"]);
     }

@@ -15,16 +15,23 @@ macro_rules! cases {
         }
     )*)* };
 }
+pub(crate) use cases;
 
 fn with_ours(name: &'static str, case: &str) {
     programs::case(name, case, &shared().connect_string(), "");
 }
 
 /// Also shows that programs can rely on the claim with Apache's library.
-fn with_both(name: &'static str, case: &str) {
-    with_ours(name, case);
+pub(crate) fn with_both(name: &'static str, case: &str) {
+    with_both_and(name, case, "");
+}
+
+pub(crate) fn with_both_and(name: &'static str, case: &str, argument: &str) {
+    programs::case(name, case, &shared().connect_string(), argument);
     let mut command = Command::new(program(name));
-    command.args([case, &shared().connect_string()]).env("ASAN_OPTIONS", "detect_leaks=0");
+    command
+        .args([case, &shared().connect_string(), argument])
+        .env("ASAN_OPTIONS", "detect_leaks=0");
     let Ended { status, output } = run_with(&programs::apache(), &mut command);
     assert!(status.is_some_and(|status| status.success()), "Apache's: {status:?}\n{output}");
 }
