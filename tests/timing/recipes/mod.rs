@@ -15,6 +15,7 @@ mod idle_watches;
 mod large_replies;
 mod leases;
 mod locks;
+mod lost_guards;
 mod members;
 mod outages;
 mod polled_guards;
