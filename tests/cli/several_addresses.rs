@@ -106,11 +106,12 @@ fn one_address_of_each_family_and_other_commands_get_no_warning() {
 
 #[test]
 #[ignore = "needs a C compiler; use scripts/test"]
-fn lookup_that_never_ends_does_not_block_the_command() {
+fn lookup_that_never_ends_does_not_delay_the_command_until_its_timeout() {
     shows(
         "
-        $ z slow.test --timeout 1s status 2>&1 | grep -c -e ^SERVER -e addresses
+        $ timeout 1m bash $TMP/z slow.test --timeout 1h status 2>&1 | grep -c -e ^SERVER -e addresses; echo $PIPESTATUS
         1
+        0
         ",
     );
 }
