@@ -6,6 +6,7 @@
 
 mod access;
 mod acl_typos;
+mod admin_server;
 mod advice;
 mod ambiguity;
 mod barriers_and_counters;
