@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use crate::copies::proxy_for;
-use crate::support::proxy::{Act, Pick, Way};
+use crate::support::proxy::{Act, Kind, Pick, Seen, Way};
 use crate::support::wait::eventually;
 use crate::support::wire::op;
 use crate::terminal::Terminal;
@@ -137,6 +137,40 @@ fn loop_in_bash_ends() {
         let shown = interrupted(&Terminal::new(), &main, "ready");
         assert!(!shown.contains("next"), "{wrapper}: {shown}");
     }
+}
+
+#[test]
+fn loop_in_bash_ends_although_the_interrupted_line_succeeds() {
+    let mut goes_on = Vec::new();
+    for (command, line, request) in [
+        ("batch s", "set /a 2", op::SET_DATA),
+        ("batch s", "set -c /a 2", op::SET_DATA),
+        ("batch s", "queue put /q item", op::CREATE),
+        ("batch -k s", "exists /a", op::EXISTS),
+        ("shell <s", "create -p /a/b", op::CREATE),
+    ] {
+        let terminal = Terminal::new();
+        terminal
+            .shows(&format!("$ zkctl set -c /a 1; zkctl queue put /q item; echo {line} >$TMP/s"));
+        let (proxy, connect) = proxy_for(&terminal);
+        proxy.once(Way::ToClient, Pick::Op(request), 1, Act::Hold);
+        // Without the reply to its close, zkctl lives long enough to finish the line.
+        proxy.once(Way::ToClient, Pick::Op(op::CLOSE_SESSION), 1, Act::Lose);
+        let main =
+            format!("for run in 'zkctl -z {connect} {command}' 'echo next'; do eval $run; done");
+        let mut script = Script::start(&terminal, &main);
+        proxy.wait_caught(1);
+        script.interrupt_at("");
+        eventually("it closes its session", PATIENCE, || {
+            let is_close = |seen: &Seen| seen.kind == Kind::Op(op::CLOSE_SESSION);
+            proxy.seen().iter().any(is_close) || script.has_ended()
+        });
+        proxy.release(Way::ToClient);
+        if script.end().contains("next") {
+            goes_on.push(line);
+        }
+    }
+    assert!(goes_on.is_empty(), "{goes_on:?}");
 }
 
 #[test]
