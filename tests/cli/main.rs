@@ -39,6 +39,7 @@ mod prompts;
 mod queues;
 mod refusals;
 mod repeated_signals;
+mod restart_signals;
 mod saved;
 mod screen;
 mod script_signals;
