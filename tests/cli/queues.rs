@@ -37,6 +37,27 @@ fn items_come_out_in_order_and_as_they_were_put() {
 }
 
 #[test]
+fn newline_ends_the_input_of_a_command_once() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl queue put /q plain $'line\n' $'crlf\r\n' $'a\nb' ''
+        $ for _ in 1 2 3 4 5; do zkctl queue take -n --newline /q -c 'while read -r job; do echo -n "<$job>"; done; echo'; done | tr '\r' R
+        <plain>
+        <line>
+        <crlfR>
+        <a><b>
+        <>
+        $ printf '\0\xff' | zkctl queue put /q -; zkctl queue take --newline /q -- od -An -tx1
+         00 ff 0a
+        $ zkctl queue put /q a; zkctl queue take --newline /q -- false; zkctl queue take /q -- od -An -tx1
+         61
+        $ zkctl queue put /q $'a\n'; zkctl queue take --newline /q | od -An -tx1
+         61 0a 0a
+        "#,
+    );
+}
+
+#[test]
 fn item_stays_until_it_was_worked_on() {
     Terminal::new().shows(
         "
