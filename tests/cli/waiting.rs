@@ -42,6 +42,17 @@ fn wait_ends_when_its_condition_is_true() {
 }
 
 #[test]
+fn value_is_also_tried_without_its_final_line_end() {
+    Terminal::new().shows(
+        r"
+        $ for data in 16 '16\n' '16\r\n' '160\n' '16\r' '16\n\n' '15\n16\n'; do printf $data | zkctl set -c /a -; zkctl wait /a -w 0 --value '^16$'; echo $?; done | xargs
+        0 0 0 1 1 1 1
+        $ echo 16 | zkctl set /a -; zkctl wait /a -w 0 --value '^16\n$'
+        ",
+    );
+}
+
+#[test]
 fn wait_within_zero_reads_once() {
     Terminal::new().shows(
         "

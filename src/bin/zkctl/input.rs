@@ -68,6 +68,12 @@ impl DataArgs {
     }
 }
 
+/// Removes one LF or CRLF from the end. Data from `echo` or from a file has one, and a pattern's `$`
+/// does not match before it.
+pub(crate) fn without_line_end(data: &[u8]) -> &[u8] {
+    data.strip_suffix(b"\r\n").or_else(|| data.strip_suffix(b"\n")).unwrap_or(data)
+}
+
 fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Failure> {
     let mut data = Vec::new();
     let read = reader.take(limit as u64 + 1).read_to_end(&mut data);
