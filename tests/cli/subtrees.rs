@@ -96,6 +96,25 @@ fn nodes_are_found_by_what_they_are() {
 }
 
 #[test]
+fn lines_are_searched_also_in_data_that_is_not_utf8() {
+    Terminal::new().shows(
+        r"
+        $ for end in '\n' '\r\n'; do printf 'name=caf\xe9%bport=1%blast=2' $end $end | zkctl set -c /a -; zkctl grep '^port=1$' /a; zkctl grep -l '^last=2$' /a; done
+        /a: binary data matches
+        /a
+        /a: binary data matches
+        /a
+        $ zkctl grep -l '1\r\nlast' /a
+        /a
+        $ zkctl grep '^ort' /a
+        [1]
+        $ printf '\xe9\n' | zkctl set /a -; zkctl grep '^$' /a
+        [1]
+        ",
+    );
+}
+
+#[test]
 fn data_is_searched() {
     terminal_with_nodes().shows(
         r#"
