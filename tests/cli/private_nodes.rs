@@ -42,6 +42,35 @@ fn walks_go_on_after_a_private_node() {
 }
 
 #[test]
+fn grep_does_not_answer_no_after_a_private_node() {
+    Terminal::new().shows(
+        "
+        $ zkctl set -c /t/a one; zkctl grep two /t
+        [1]
+        $ zkctl create /t/b two world:anyone:w; zkctl grep two /t
+        /t/b
+        zkctl: [..]/t/b: not authorized[..]
+        [7]
+        ",
+    );
+}
+
+#[test]
+fn owner_does_not_answer_nobody_after_a_private_node() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /l/a 1; zkctl owner /l
+        zkctl: /l: nobody: there is no ephemeral node
+        [1]
+        $ printf '%s\n' 'create -e /l/holder me world:anyone:w' 'owner /l' | zkctl batch
+        /l/holder
+        zkctl: [..]/l/holder: not authorized[..]
+        [7]
+        "#,
+    );
+}
+
+#[test]
 fn private_node_exists() {
     Terminal::new().shows(
         "
