@@ -36,6 +36,71 @@ fn data_is_what_was_meant_or_the_line_is_refused() {
 }
 
 #[test]
+fn escapes_in_dollar_quotes_are_refused_where_they_would_be_stored() {
+    for how in ["batch", "txn", "shell"] {
+        Terminal::new().shows(&format!(
+            r#"
+            $ zkctl set / old; for verb in 'create /a' 'set /'; do printf "$verb %q\n" $'a\tb' | zkctl {how}; echo $?; done
+            zkctl: line 1: the escapes of $'...' are not supported; use single quotes, or @FILE for the data
+            2
+            zkctl: line 1: the escapes of $'...' [..]
+            2
+            $ for data in "'a'$'\\n''b'" "$'it\\'s'" "$(LC_ALL=C; printf %q é)"; do echo "create /a $data" | zkctl {how}; done
+            zkctl: line 1: the escapes of $'...' [..]
+            zkctl: line 1: the escapes of $'...' [..]
+            zkctl: line 1: the escapes of $'...' [..]
+            [2]
+            $ zkctl ls /; zkctl get /
+            old
+            "#
+        ));
+    }
+    Terminal::new().shows(
+        r#"
+        $ for how in batch shell; do for put in 'queue put /q' 'queue --json put -p 5 /q first --'; do printf "$put %q\n" $'a\tb' | zkctl $how; done; done 2>&1 | uniq -c
+              4 zkctl: line 1: the escapes of $'...' [..]
+        $ zkctl ls /
+        "#,
+    );
+}
+
+#[test]
+fn dollar_is_data_where_no_escape_would_be_lost() {
+    let terminal = Terminal::new();
+    let script = r#"
+        create /a '$'5
+        create /b '^a\d$'
+        create /c \$'\t'
+        create /d "$'\t'"
+        create /e US$'5'
+        create /f {"a":"$'\t'"}
+    "#;
+    fs::write(terminal.directory.join("script"), script).expect("our own directory");
+    terminal.shows(
+        r#"
+        $ zkctl batch $TMP/script >/dev/null && for node in a b c d e f; do zkctl get -n /$node; done
+        $5
+        ^a\d$
+        $\t
+        $'\t'
+        US$5
+        {"a":"$'\t'"}
+        "#,
+    );
+}
+
+#[test]
+fn dollar_quotes_in_the_words_of_a_job_are_not_checked() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl queue put put it
+        $ for job in 'queue take -n put' 'lock /l'; do echo "$job -- printf %s. t$'|^\s*x'"; done | zkctl batch
+        t$|^\s*x.t$|^\s*x.
+        "#,
+    );
+}
+
+#[test]
 #[ignore = "needs Apache's server; use scripts/test"]
 fn script_goes_on_after_a_refused_line_but_not_inside_a_quote() {
     Terminal::new().shows(
