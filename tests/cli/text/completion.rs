@@ -81,6 +81,22 @@ fn names_are_not_offered_where_they_would_be_syntax() {
 }
 
 #[test]
+fn variable_that_names_no_shell_is_no_request_for_completions() {
+    Terminal::new().shows(
+        r#"
+        $ for value in 1 true 0 /; do COMPLETE=$value zkctl lock /lock -- printenv COMPLETE; done
+        1
+        true
+        0
+        /
+        $ for shell in fish /bin/fish; do COMPLETE=$shell zkctl --timeout 30s -- zkctl --timeout 30s get /lo | head -1; done
+        /lock
+        /lock
+        "#,
+    );
+}
+
+#[test]
 #[ignore = "needs tmux; use scripts/test"]
 fn shell_reads_what_it_has_inserted_as_the_name() {
     let terminal = terminal();
