@@ -72,6 +72,31 @@ fn forgotten_or_misplaced_prefix_gets_a_note() {
 }
 
 #[test]
+fn acl_option_is_stored_as_data_and_gets_a_note() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl create /a --acl=world:anyone:r && zkctl get -n /a && zkctl acl get /a
+        zkctl: --acl is not an option, and is stored as data; write `create PATH '' ACL`
+        /a
+        --acl=world:anyone:r
+        world:anyone:cdrwa
+        $ zkctl create /b --acl world:anyone:r && zkctl get -n /b
+        zkctl: --acl is not an option, [..]
+        /b
+        --acl
+        $ for how in batch txn; do echo "create /$how --acl=world:anyone:r" | zkctl $how >/dev/null; done
+        zkctl: --acl is not an option, [..]
+        zkctl: --acl is not an option, [..]
+        $ zkctl create /advised '' world:anyone:r && zkctl acl get /advised
+        /advised
+        world:anyone:r
+        $ zkctl create /other --acl=public-read
+        /other
+        "#,
+    );
+}
+
+#[test]
 fn empty_pipe_and_wildcard_get_a_note() {
     Terminal::new().shows(
         r#"
