@@ -39,6 +39,19 @@ fn without_a_home_there_are_no_profiles() {
 }
 
 #[test]
+fn tilde_is_not_expanded_with_an_empty_home() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; echo create /a >s; HOME= zkctl batch '~/s'; HOME= zkctl set / @~/s; zkctl ls /; zkctl get /
+        zkctl: ~/s: No such file or directory (os error 2)
+        zkctl: the file ~/s [..]: No such file or directory (os error 2)
+        $ HOME=$TMP zkctl batch '~/s'
+        /a
+        "#,
+    );
+}
+
+#[test]
 fn quiet_copy_prints_only_warnings() {
     Terminal::new().shows(
         r#"
