@@ -227,6 +227,8 @@ impl Lease {
     /// If other clients try at the same moment, it waits for their requests, up to the client's
     /// call timeout.
     ///
+    /// `None` is not an error, so `let _held = lease.try_acquire()?;` goes on without the lease.
+    ///
     /// # Errors
     /// * [`RecipeError::Unreadable`] if the node does not hold a lease.
     /// * [`Error::Timeout`] and others. If [`Error::applied`] returns

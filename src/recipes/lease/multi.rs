@@ -101,6 +101,8 @@ impl MultiLease {
     /// Renews this holder's lease if it has one. Otherwise acquires the first lease that is free or
     /// has ended. Returns `None` if other holders have all leases.
     ///
+    /// `None` is not an error, so `let _held = leases.try_acquire()?;` goes on without a lease.
+    ///
     /// # Errors
     /// See [`Lease::try_acquire`].
     pub fn try_acquire(&self) -> Result<Option<HeldLease>> {

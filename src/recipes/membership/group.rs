@@ -75,6 +75,9 @@ impl GroupMember {
     /// Two calls of one client with the same name both succeed. To claim a name exclusively, use
     /// [`Lock::try_acquire`](crate::recipes::Lock::try_acquire).
     ///
+    /// Match the result with `if let Some(handle)`: `None` is not an error, and `.is_some()` drops
+    /// the handle at once.
+    ///
     /// # Errors
     /// See [`join`](Self::join).
     pub fn try_join(&self) -> Result<Option<Membership>> {

@@ -41,6 +41,8 @@ macro_rules! party_methods {
             /// Like [`join`](Self::join), but returns the handle at once, even while no server can
             /// be reached; see [`PersistentNode::start`].
             ///
+            /// Keep the returned membership, because dropping it deletes the member's node.
+            ///
             /// # Errors
             /// See [`PersistentNode::start`].
             pub fn start(&self) -> Result<Membership> {

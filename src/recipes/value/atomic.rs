@@ -203,6 +203,8 @@ impl AtomicValue {
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
     /// faster.
     ///
+    /// `None` is not an error, so `value.try_update(change)?;` can lose the change.
+    ///
     /// # Errors
     /// See [`update`](Self::update).
     pub fn try_update(

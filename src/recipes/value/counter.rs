@@ -243,6 +243,8 @@ impl<N: Number> Counter<N> {
 
     /// Like [`add`](Self::add), but tries only once: returns `None` if another process was faster.
     ///
+    /// `None` is not an error, so `counter.try_add(1)?;` can lose the addition.
+    ///
     /// # Errors
     /// See [`add`](Self::add).
     pub fn try_add(&self, summand: N) -> Result<Option<Change<N>>> {
@@ -273,6 +275,8 @@ impl<N: Number> Counter<N> {
 
     /// Like [`update`](Self::update), but tries only once: returns `None` if another process was
     /// faster.
+    ///
+    /// `None` is not an error, so `counter.try_update(change)?;` can lose the change.
     ///
     /// # Errors
     /// See [`add`](Self::add).
