@@ -49,11 +49,27 @@ impl<'a> Screen<'a> {
     #[track_caller]
     pub(crate) fn run(&self, line: &str) {
         self.type_line(line);
-        eventually(&format!("{line} has ended"), PATIENCE, || {
+        self.wait_for_prompt_after(&format!("> {line}"));
+    }
+
+    /// Pastes lines into a shell as one block, presses Enter, and waits for the next prompt. The
+    /// last line must be a new one.
+    #[track_caller]
+    pub(crate) fn paste(&self, lines: &[&str]) {
+        let status = self.tmux("set-buffer").arg(lines.join("\n")).status();
+        assert!(status.expect("tmux").success(), "{lines:?}");
+        assert!(self.tmux("paste-buffer -p").status().expect("tmux").success(), "{lines:?}");
+        self.press("Enter");
+        self.wait_for_prompt_after(lines.last().expect("a line"));
+    }
+
+    #[track_caller]
+    fn wait_for_prompt_after(&self, input: &str) {
+        eventually(&format!("{input} has ended"), PATIENCE, || {
             let text = self.text();
             let mut lines = text.trim_end().lines().rev();
             lines.next().is_some_and(|prompt| prompt.ends_with('>'))
-                && lines.any(|before| before.ends_with(&format!("> {line}")))
+                && lines.any(|before| before.ends_with(input))
         });
     }
 
