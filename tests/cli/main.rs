@@ -47,6 +47,7 @@ mod scripts;
 mod serve;
 mod several_addresses;
 mod shell;
+mod shell_history;
 mod stopped;
 mod subtrees;
 mod terminal;

@@ -1,0 +1,53 @@
+//! What an interactive `shell` keeps for `history` and `redo`, and in its history file.
+
+use crate::screen::Screen;
+use crate::terminal::Terminal;
+
+/// Opens a shell whose history file is `$TMP/zkctl/history`.
+fn open(terminal: &Terminal) -> Screen<'_> {
+    let screen = Screen::open(terminal, 50, "XDG_STATE_HOME=$TMP zkctl shell");
+    screen.shows("127.0.0.1:[..]/>");
+    screen
+}
+
+/// Checks the entries of the history file, which follow a line with the file's version.
+#[track_caller]
+fn file_has(terminal: &Terminal, entries: &[&str]) {
+    terminal.shows(&format!("$ tail -n +2 $TMP/zkctl/history\n{}", entries.join("\n")));
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn typed_login_stays_out_however_it_is_written() {
+    let terminal = Terminal::new();
+    let screen = open(&terminal);
+    for line in [
+        "addauth digest me:plain",
+        "# addauth digest me:comment",
+        "pwd # addauth digest me:behind",
+        "addAuth digest me:mistyped",
+        "--json addauth digest me:option",
+        "add'auth' digest me:quoted",
+        "addauth digest 'me:unclosed",
+        "history",
+    ] {
+        screen.run(line);
+    }
+    screen.shows("...\n127.0.0.1:[..]/> history\n0  history\n127.0.0.1:[..]/>");
+    file_has(&terminal, &["history"]);
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn pasted_block_with_a_login_runs_and_stays_out_of_the_file() {
+    let terminal = Terminal::new();
+    let screen = open(&terminal);
+    screen.paste(&["cd /", "addauth digest first:secret"]);
+    screen.paste(&["# a comment", "addauth digest second:secret"]);
+    screen.paste(&["cd", "whoami"]);
+    screen.shows_part("digest:first");
+    screen.shows_part("digest:second");
+    screen.run("history");
+    screen.shows("...\n0  cd /\n1  cd\n2  whoami\n3  history\n127.0.0.1:[..]/>");
+    file_has(&terminal, &[r"cd\nwhoami", "history"]);
+}
