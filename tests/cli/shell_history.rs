@@ -51,3 +51,28 @@ fn pasted_block_with_a_login_runs_and_stays_out_of_the_file() {
     screen.shows("...\n0  cd /\n1  cd\n2  whoami\n3  history\n127.0.0.1:[..]/>");
     file_has(&terminal, &[r"cd\nwhoami", "history"]);
 }
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn redo_behind_an_option_does_not_repeat_itself() {
+    let terminal = Terminal::new();
+    let screen = open(&terminal);
+    for line in ["--json redo 0", "--color never redo 0", "-0 'redo' 0", "redo 0"] {
+        screen.run(line);
+        screen.shows(&format!("...\n[..]> {line}\nzkctl: there is no line 0\n127.0.0.1:[..]/>"));
+    }
+    screen.run("pwd");
+    file_has(&terminal, &["pwd"]);
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn line_with_a_node_named_redo_is_kept() {
+    let terminal = Terminal::new();
+    let screen = open(&terminal);
+    screen.run("create redo data");
+    screen.run("get redo");
+    screen.run("redo 1");
+    screen.shows("...\n[..]> redo 1\ndata\n127.0.0.1:[..]/>");
+    file_has(&terminal, &["create redo data", "get redo"]);
+}
