@@ -75,9 +75,14 @@ impl<'a> Screen<'a> {
 
     /// Types a line, and Enter.
     pub(crate) fn type_line(&self, line: &str) {
-        let status = self.tmux("send-keys -l").arg(line).status();
-        assert!(status.expect("tmux").success(), "{line}");
+        self.type_text(line);
         self.press("Enter");
+    }
+
+    /// Types text as it is.
+    pub(crate) fn type_text(&self, text: &str) {
+        let status = self.tmux("send-keys -l --").arg(text).status();
+        assert!(status.expect("tmux").success(), "{text}");
     }
 
     /// Waits until the screen is like this, and fails with the difference if it does not become so.
