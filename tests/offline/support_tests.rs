@@ -617,6 +617,20 @@ fn ports_handed_out_together_differ() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn first_listener_raises_a_low_limit_of_descriptors() {
+    process::alone(test_name!("first_listener_raises_a_low_limit_of_descriptors"), || {
+        let pid = std::process::id().to_string();
+        let mut prlimit = std::process::Command::new("prlimit");
+        let lowered = prlimit.args(["--pid", &pid, "--nofile=256:"]).status();
+        assert!(lowered.expect("prlimit of util-linux").success());
+        let _listener = crate::support::ports::listen();
+        let files: Vec<_> = (0..300).map_while(|_| fs::File::open("/dev/null").ok()).collect();
+        assert_eq!(files.len(), 300);
+    });
+}
+
+#[test]
 #[should_panic(expected = "not so after 10ms: pigs fly")]
 fn eventually_panics_with_the_conditions_name() {
     within("pigs fly", Duration::from_millis(10), || None::<()>);
