@@ -55,6 +55,7 @@ mod text;
 mod timeout_steps;
 mod transfer;
 mod ui;
+mod ui_paste;
 mod unattended;
 mod units;
 mod waiting;

@@ -2,8 +2,8 @@
 
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use snapbox::{Assert, Data};
 
@@ -56,11 +56,18 @@ impl<'a> Screen<'a> {
     /// last line must be a new one.
     #[track_caller]
     pub(crate) fn paste(&self, lines: &[&str]) {
-        let status = self.tmux("set-buffer").arg(lines.join("\n")).status();
-        assert!(status.expect("tmux").success(), "{lines:?}");
-        assert!(self.tmux("paste-buffer -p").status().expect("tmux").success(), "{lines:?}");
+        self.paste_text(&lines.join("\n"));
         self.press("Enter");
         self.wait_for_prompt_after(lines.last().expect("a line"));
+    }
+
+    /// Pastes text. It is marked as a paste if the program has turned bracketed paste on.
+    pub(crate) fn paste_text(&self, text: &str) {
+        // tmux takes no long text as an argument.
+        let file = self.terminal.directory.join(&self.socket);
+        fs::write(&file, text).expect("our own directory");
+        assert!(self.tmux("load-buffer").arg(file).status().expect("tmux").success());
+        assert!(self.tmux("paste-buffer -p").status().expect("tmux").success());
     }
 
     #[track_caller]
