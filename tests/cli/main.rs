@@ -56,6 +56,7 @@ mod timeout_steps;
 mod transfer;
 mod ui;
 mod ui_paste;
+mod ui_questions;
 mod unattended;
 mod units;
 mod waiting;
