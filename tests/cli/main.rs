@@ -55,6 +55,7 @@ mod text;
 mod timeout_steps;
 mod transfer;
 mod ui;
+mod ui_hang_up;
 mod ui_paste;
 mod ui_questions;
 mod unattended;
