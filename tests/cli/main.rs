@@ -42,6 +42,7 @@ mod repeated_signals;
 mod restart_signals;
 mod saved;
 mod screen;
+mod script_expiry;
 mod script_signals;
 mod scripts;
 mod serve;
