@@ -146,3 +146,26 @@ fn excluded_nodes_are_neither_copied_nor_deleted() {
         "#,
     );
 }
+
+#[test]
+fn mistyped_pattern_is_named_once_and_before_a_question_or_a_refusal() {
+    terminal_with_twins().shows(
+        r#"
+        $ zkctl set -c /to/local-1 x; zkctl mirror --exclude 'locl-*' --exclude c /from /to
+        zkctl: --exclude 'locl-*' matches no node
+        zkctl: this would overwrite 0 nodes and delete 1 node of /to; add --yes to do it
+        [2]
+        $ mkdir $TMP/empty; zkctl mirror -y --exclude 'locl-*' --exclude c @$TMP/empty /to
+        zkctl: --exclude 'locl-*' matches no node
+        zkctl: this would delete 5 nodes of /to by an incomplete source[..]
+        [2]
+        $ zkctl mirror --exclude 'local-*' --exclude typo /from /to
+        zkctl: --exclude 'typo' matches no node
+        zkctl: /to: 0 created, 0 changed, 0 deleted
+        $ echo y | script -qec "zkctl --no-progress mirror --exclude 'locl-*' /from /to" /dev/null | tr -d '\r' | grep -o 'matches no node\|y/N\|1 deleted'
+        matches no node
+        y/N
+        1 deleted
+        "#,
+    );
+}
