@@ -1,5 +1,6 @@
 //! `batch`, `txn`, `env` and `edit`.
 
+use crate::screen::Screen;
 use crate::terminal::Terminal;
 
 #[test]
@@ -129,6 +130,38 @@ fn edited_data_is_written_unless_somebody_else_was_faster() {
         four
         "#,
     );
+}
+
+#[test]
+fn saved_text_stays_if_the_editor_fails() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a old; EDITOR=false zkctl edit /a; ls $TMP
+        zkctl: false: exit status: 1; nothing was written
+        $ echo 'echo new >$1; exit 3' >$TMP/fails; echo 'echo new >$1; kill $$' >$TMP/dies
+        $ cd $TMP; EDITOR='exec sh fails' zkctl edit /a 2>&1 | tee message; echo ${PIPESTATUS[0]}
+        zkctl: your text is in [..]; exec sh fails: exit status: 3; nothing was written
+        125
+        $ cd $TMP; EDITOR='exec sh dies' zkctl edit /a 2>&1 | tee -a message
+        zkctl: your text is in [..]; exec sh dies: signal: 15 (SIGTERM); nothing was written
+        $ cat $(grep -o '/[^;]*' $TMP/message); zkctl get -n /a
+        new
+        new
+        old
+        "#,
+    );
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn saved_text_stays_if_the_editor_of_ui_fails() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /a old; echo 'echo new >$1; exit 3' >$TMP/fails");
+    let screen = Screen::open(&terminal, 24, "cd $TMP; TMPDIR=. EDITOR='sh fails' zkctl ui /a");
+    screen.shows_part("││old ");
+    screen.press("e");
+    screen.shows_part("your text is in ./zkctl-");
+    terminal.shows("$ cat $TMP/zkctl-*; zkctl get -n /a\nnew\nold");
 }
 
 #[test]
