@@ -75,3 +75,54 @@ fn exit_code_of_the_command_arrives_although_sigchld_is_ignored() {
         "#,
     );
 }
+
+#[test]
+fn connect_string_that_is_not_utf_8_does_not_yield_to_another_one() {
+    Terminal::new().shows(
+        r#"
+        $ for servers in $ZKCTL_CONNECT/$'caf\xe9' $'caf\xe9',$ZKCTL_CONNECT me:$'s\xe9cret'@$ZKCTL_CONNECT; do ZKHOSTS=$ZKCTL_CONNECT ZKCTL_CONNECT=$servers zkctl create /a; echo $?; done
+        zkctl: $ZKCTL_CONNECT is not UTF-8
+        2
+        zkctl: $ZKCTL_CONNECT is not UTF-8
+        2
+        zkctl: $ZKCTL_CONNECT is not UTF-8
+        2
+        $ for name in ZOOKEEPER_SERVERS ZK_HOST; do env -u ZKCTL_CONNECT ZKHOSTS=$ZKCTL_CONNECT $name=$ZKCTL_CONNECT/$'\xe9' zkctl create /a; echo $?; done
+        zkctl: $ZOOKEEPER_SERVERS is not UTF-8
+        2
+        zkctl: $ZK_HOST is not UTF-8
+        2
+        $ for command in status '4lw ruok'; do ZKHOSTS=$ZKCTL_CONNECT ZKCTL_CONNECT=$ZKCTL_CONNECT/$'\xe9' zkctl $command; echo $?; done
+        zkctl: $ZKCTL_CONNECT is not UTF-8
+        2
+        zkctl: $ZKCTL_CONNECT is not UTF-8
+        2
+        $ zkctl ls /
+        "#,
+    );
+}
+
+#[test]
+fn login_that_is_not_utf_8_is_refused_and_not_printed() {
+    Terminal::new().shows(
+        r#"
+        $ ZKCTL_AUTH=$'digest:me:s\xe9cret' zkctl create /a
+        zkctl: $ZKCTL_AUTH is not UTF-8
+        [2]
+        $ zkctl ls /
+        "#,
+    );
+}
+
+#[test]
+fn unused_variable_need_not_be_utf_8() {
+    Terminal::new().shows(
+        r#"
+        $ ZKCTL_CONNECT=$'\xe9' zkctl -z $ZKCTL_CONNECT ls / && ZKHOSTS=$'\xe9' zkctl ls /
+        $ echo digest:me:secret >$TMP/login; ZKCTL_AUTH=$'\xe9' zkctl --auth-file $TMP/login ls /
+        $ echo connect $ZKCTL_CONNECT | ZKCTL_CONNECT=$'\xe9' zkctl batch
+        $ export ZKCTL_CONNECT=$'\xe9' ZKCTL_AUTH=$'\xe9'; zkctl completions bash >/dev/null && zkctl serve -- true
+        zkctl: serving on [..]
+        "#,
+    );
+}
