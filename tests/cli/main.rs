@@ -54,6 +54,7 @@ mod subtrees;
 mod terminal;
 mod text;
 mod timeout_steps;
+mod tls_ports;
 mod transfer;
 mod ui;
 mod ui_hang_up;
