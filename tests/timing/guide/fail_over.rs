@@ -1,10 +1,11 @@
 //! The program of `guide::tasks::fail_over`.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::election::Leadership;
-use zookeeper_blocking::recipes::{Election, lock::Hold};
-use zookeeper_blocking::testing::{Ensemble, Fault, Operation, Trigger};
+use zookeeper_blocking::recipes::{Election, Modeled, lock::Hold, value::Codec};
+use zookeeper_blocking::testing::{Direction, Ensemble, Fault, Lag, Operation, Trigger};
 use zookeeper_blocking::{Client, Code, Error, Result, Version};
 
 use super::{LIMIT, only_writer_of, text_of};
@@ -52,5 +53,52 @@ fn switch_ends_without_a_permission_a_node_or_a_server() {
         switch(&leadership, "east").expect_err("cut off");
         assert!(start.elapsed() < LIMIT && !leadership.is_held());
         network.heal();
+    });
+}
+
+#[test]
+fn new_supervisor_reads_the_last_switch_from_its_session_but_not_from_a_configuration() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder());
+        let old = elect(servers.client());
+        assert!(old.session().get_data(FLAG).expect_err("no switch yet").is_no_node());
+        switch(&old, "east").expect("switched");
+
+        let network = servers.proxy().expect("a port");
+        let zk = network.client().expect("serves");
+        let flag = Modeled::<String>::new(&zk, FLAG, Codec::text()).expect("legal");
+        let primary = flag.open_configuration().expect("there");
+        let successor = thread::spawn(move || {
+            let new = elect(Ok(zk));
+            let from_memory = primary.get();
+            (from_memory, new.session().get_data(FLAG).expect("there").0)
+        });
+        thread::sleep(Duration::from_secs(5));
+        // The events of the switch and of the hand-over arrive before the configuration's next read.
+        network.delay(Direction::ToServer, Duration::from_secs(1));
+        switch(&old, "west").expect("switched");
+        old.resign().expect("serves");
+
+        let (from_memory, from_session) = successor.join().expect("no panic");
+        assert_eq!(*from_memory, "east");
+        assert_eq!(from_session, b"west");
+    });
+}
+
+#[test]
+fn new_supervisor_reads_the_last_switch_although_its_server_lags() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder().members(3));
+        let leader = servers.leader().expect("just started");
+        let lagging = servers.members().iter().find(|it| it.id() != leader.id()).expect("three");
+        let old = elect(Client::connect(&leader.connect_string()));
+        switch(&old, "east").expect("switched");
+        let zk = Client::connect(&lagging.connect_string()).expect("serves");
+        lagging.lag(Lag::UntilNeeded).expect("it runs");
+        switch(&old, "west").expect("switched");
+        old.resign().expect("serves");
+
+        assert_eq!(zk.get_data(FLAG).expect("there").0, b"east");
+        assert_eq!(elect(Ok(zk)).session().get_data(FLAG).expect("there").0, b"west");
     });
 }
