@@ -5,7 +5,8 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::{Client, Loss, Result};
+use zookeeper_blocking::recipes::{Election, Modeled, value::Codec};
+use zookeeper_blocking::{Client, Loss, Result, Version};
 
 use super::env::{HOUR, LIMIT, TestEnv, assert_late, lock, ms, patience, promptly, wait_for};
 use crate::in_virtual_time;
@@ -95,5 +96,41 @@ fn loop_of_the_guide_recovers() {
         }
         drop(steps);
         worker.join().expect("no panic").expect("no failure");
+    });
+}
+
+#[test]
+fn transaction_of_a_lost_guard_succeeds_only_while_its_node_exists() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let client = env.through(&proxy).connect().expect("serves");
+        let guard = lock(&client).acquire().expect("free");
+        let rival = wait_for(&env.lock());
+        survive_outage(&proxy, &client);
+        assert_eq!(guard.lost(), Some(Loss::Silence));
+        guard.transaction().create("/written", "").commit().expect("the node exists");
+        let value = Modeled::new(&client, "/value", Codec::text()).expect("legal");
+        assert!(value.put_fenced(&1, &guard).expect_err("it checks the session too").is_lost());
+        thread::sleep(patience());
+        assert!(env.zk.node("/value").is_none() && !rival.is_finished());
+
+        env.client().delete(guard.path(), Version::Any).expect("there");
+        let _next = rival.join().expect("no panic");
+        let late = guard.transaction().create("/late", "").commit().expect_err("replaced");
+        assert!(late.is_lost() && env.zk.node("/late").is_none(), "{late:?}");
+    });
+}
+
+#[test]
+fn leader_that_has_stepped_down_writes_until_it_resigns() {
+    in_virtual_time(|sim| {
+        let client = TestEnv::new(sim).client();
+        let leadership = Election::new(&client, "/e").expect("legal").campaign().expect("alone");
+        leadership.step_down("the work has failed");
+        assert_eq!(leadership.lost(), Some(Loss::WorkFailed));
+        let value = Modeled::new(&client, "/value", Codec::text()).expect("legal");
+        value.put_fenced(&1, &leadership).expect("the node exists");
+        assert_eq!(value.get().expect("written").0, 1);
     });
 }
