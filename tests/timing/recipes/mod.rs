@@ -26,6 +26,7 @@ mod refusals;
 mod repeated_keeps;
 mod restores;
 mod retries;
+mod returning_items;
 mod revocations;
 mod round_trips;
 mod silence;

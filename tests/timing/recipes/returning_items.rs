@@ -1,0 +1,50 @@
+//! What a consumer gets while its item returns to the queue in the background.
+
+use std::thread;
+
+use zookeeper_blocking::recipes::{LockingQueue, queue::HeldItem};
+use zookeeper_blocking::testing::Direction;
+use zookeeper_blocking::{Transaction, Version};
+
+use super::env::{TestEnv, ms, patience};
+use crate::in_virtual_time;
+
+/// Takes the first of `items`, lets `give_back` return it, and returns what `try_get` gets next.
+fn next_after(env: &TestEnv, items: &[&str], give_back: fn(HeldItem)) -> Option<Vec<u8>> {
+    let network = env.zk.proxy().expect("a port");
+    network.delay(Direction::ToClient, ms(200));
+    let path = format!("/queue-{}", env.zk.history().len());
+    let queue = LockingQueue::new(&network.client().expect("serves"), &path).expect("legal");
+    queue.put_many(items.iter().copied()).expect("put");
+    give_back(queue.get().expect("the first item"));
+    let next = queue.try_get().expect("serves");
+    if next.as_ref().is_none_or(|item| item.data() != items[0].as_bytes()) {
+        thread::sleep(patience());
+        assert_eq!(queue.get().expect("it has returned").data(), items[0].as_bytes());
+    }
+    next.map(|item| item.data().to_vec())
+}
+
+fn refuse(item: HeldItem) {
+    item.consume_with(Transaction::new().check("/missing", Version::Any)).expect_err("refused");
+}
+
+#[test]
+fn later_item_can_come_first_after_a_drop_or_a_refused_consume() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        for give_back in [drop, refuse] {
+            assert_eq!(next_after(&env, &["one", "two"], give_back).expect("an item"), b"two");
+            assert_eq!(next_after(&env, &["one"], give_back), None);
+        }
+    });
+}
+
+#[test]
+fn same_item_comes_again_after_a_release() {
+    in_virtual_time(|sim| {
+        let release = |item: HeldItem| item.release().expect("serves");
+        let next = next_after(&TestEnv::new(sim), &["one", "two"], release);
+        assert_eq!(next.expect("an item"), b"one");
+    });
+}
