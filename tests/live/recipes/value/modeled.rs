@@ -91,6 +91,17 @@ fn nodes_have_the_acl_that_was_asked_for_and_values_are_kept_fresh() {
     assert_eq!(fresh.wait_change(&known, patience()).as_deref(), Some(&2));
 }
 
+#[test]
+fn update_loses_what_the_codec_has_not_read() {
+    let env = TestEnv::new();
+    let client = env.client();
+    client.create("/text", " a b\n", CreateMode::Persistent).expect("new");
+    let text: Modeled<String> = Modeled::new(&client, "/text", Codec::text()).expect("legal");
+    assert_eq!(text.get().expect("there").0, "a b");
+    text.update(|text| Some(text + "c")).expect("there");
+    assert_eq!(client.get_data("/text").expect("there").0, b"a bc");
+}
+
 #[cfg(feature = "serde")]
 #[test]
 fn json_is_read_into_any_type_that_serde_reads() {
