@@ -25,6 +25,7 @@
 //! socket with unread bytes resets it, which [`Act::Reset`] uses.
 
 mod link;
+mod replies;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,6 +36,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use self::link::Link;
+use self::replies::{MultiReadLimits, ReplyChanges};
 use super::ports;
 use super::wait::{eventually, eventually_some, scaled};
 use super::wire::op;
@@ -337,6 +339,19 @@ impl Proxy {
         self.hub.change(|state| state.forgotten = ops.to_vec());
     }
 
+    /// Answers each `sync` as a leading server does that has not applied the last transaction yet.
+    /// Stays after [`heal`](Self::heal).
+    pub fn lag_syncs(&self) {
+        self.hub.change(|state| state.reply_changes.lags_syncs = true);
+    }
+
+    /// Refuses a multi_read with more reads, or with a larger reply, as Apache's guide describes
+    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`. Stays after [`heal`](Self::heal).
+    pub fn limit_multi_reads(&self, max_reads: usize, max_bytes: usize) {
+        let limits = MultiReadLimits { max_reads, max_bytes };
+        self.hub.change(|state| state.reply_changes.multi_read_limits = Some(limits));
+    }
+
     /// Ends all faults, also the armed ones: where these are left to chance, some never happen.
     /// Links that have lost something, or their client, are cut.
     pub fn heal(&self) {
@@ -506,6 +521,7 @@ struct State {
     black_hole: bool,
     /// Operations that the server is not to know.
     forgotten: Vec<i32>,
+    reply_changes: ReplyChanges,
     refusing: bool,
     links: Vec<Arc<Link>>,
     next_link: usize,
@@ -567,6 +583,7 @@ impl State {
             shots: Vec::new(),
             black_hole: false,
             forgotten: Vec::new(),
+            reply_changes: ReplyChanges::default(),
             refusing: false,
             links: Vec::new(),
             next_link: 0,

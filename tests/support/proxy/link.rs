@@ -327,7 +327,10 @@ fn pass(
 ) -> Result<(), mpsc::SendError<Chunk>> {
     let due = now + state.faults_mut(way).delay;
     let mut chunk = Chunk { bytes, whole, due, deed: None, answers: false };
-    let (seen, round_trip) = link.look(way, &chunk);
+    let (mut seen, round_trip) = link.look(way, &chunk);
+    if way == Way::ToClient {
+        state.reply_changes.apply(&mut seen, &mut chunk.bytes);
+    }
     chunk.answers = way == Way::ToClient && Pick::AnyOp.count(seen.kind) > 0;
     state.counts.round_trips += usize::from(round_trip);
     chunk.deed = state.pass(seen);
