@@ -5,6 +5,7 @@ mod counters;
 mod excludes;
 mod files;
 mod mirrors;
+mod overlaps;
 mod random_faults;
 mod random_pairs;
 mod random_sequences;
