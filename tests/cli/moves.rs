@@ -1,5 +1,6 @@
 //! `mv`, and subtrees that overlap.
 
+use crate::copies::proxy_for;
 use crate::support::proxy::{Pick, Proxy, Way};
 use crate::support::wire::op;
 use crate::terminal::Terminal;
@@ -216,5 +217,30 @@ fn move_keeps_the_copies_that_a_move_of_a_part_relies_on() {
         "item=entries/$(zkctl ls /old/entries | tail -1); zkctl mv -f /old/$item /new/$item",
     ] {
         move_disturbed_by(line).shows("$ zkctl ls /new/entries | wc -l\n3");
+    }
+}
+
+#[test]
+fn move_without_force_spares_a_target_that_is_created_after_its_check() {
+    for (data, children) in [("", ""), ("", "b"), ("theirs", ""), ("theirs", "a")] {
+        let terminal = Terminal::new();
+        terminal.shows("$ zkctl set -c /old/a ours");
+        let (proxy, target) = proxy_for(&terminal);
+        let mut create = terminal.command(&format!(
+            "zkctl create /new '{data}' && for name in {children}; do zkctl create /new/$name; done"
+        ));
+        proxy.before(Way::ToClient, Pick::Op(op::EXISTS), 1, move || {
+            assert!(create.output().expect("a shell").status.success());
+        });
+        terminal.shows(&format!(
+            "
+            $ zkctl mv /old zk://{target}/new
+            zkctl: [..]/new: the node exists already (-f merges the subtrees)
+            [4]
+            $ zkctl get -n /old/a; echo data=$(zkctl get /new) children=$(zkctl ls /new)
+            ours
+            data={data} children={children}
+            "
+        ));
     }
 }
