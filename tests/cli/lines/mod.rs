@@ -1,5 +1,6 @@
 //! Lines of scripts, among them those of zkCli.sh.
 
+mod connect;
 mod data;
 mod like_zkcli;
 mod overlap;
