@@ -44,6 +44,55 @@ fn pasted_text_is_not_taken_for_keys() {
     }
 }
 
+/// tmux 3.3 sends the first form if Esc is pressed less than 0.5 s before a paste.
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn paste_directly_after_esc_is_not_taken_for_keys() {
+    let terminal = terminal();
+    for before in ["\x1b", "\x1b[", "\x1bO", "\x1b\x1b", "\x1b\x1b\x1b"] {
+        let screen = open(&terminal, "zkctl ui /app/db/host");
+        screen.type_text(&format!("{before}\x1b[200~body\x1b[201~"));
+        screen.shows_part(IGNORED);
+        terminal.shows("$ zkctl get -n /app/db/host\nzk1");
+    }
+}
+
+/// Opens `ui`, and presses Esc. Returns when `ui` has read that byte alone.
+fn open_and_press_esc(terminal: &Terminal) -> Screen<'_> {
+    let screen = open(terminal, "zkctl ui /app/db/host");
+    screen.press("d");
+    screen.shows_part("delete /app/db/host?");
+    screen.type_text("\x1b");
+    screen.shows_part("nothing was written");
+    screen
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn paste_whose_first_byte_comes_alone_is_not_taken_for_keys() {
+    let terminal = terminal();
+    for pieces in [&["[200~"][..], &["[2", "00~"], &["[", "2", "0", "0", "~"]] {
+        let screen = open_and_press_esc(&terminal);
+        for piece in pieces {
+            screen.type_text(piece);
+        }
+        screen.type_text("body\x1b[201~");
+        screen.shows_part(IGNORED);
+        terminal.shows("$ zkctl get -n /app/db/host\nzk1");
+    }
+}
+
+#[test]
+#[ignore = "needs tmux; use scripts/test"]
+fn keys_after_esc_are_keys() {
+    let terminal = terminal();
+    for keys in ["/[200x", "[20/[200x"] {
+        let screen = open_and_press_esc(&terminal);
+        screen.type_text(keys);
+        screen.shows_part("search for: [200x_");
+    }
+}
+
 #[test]
 #[ignore = "needs tmux; use scripts/test"]
 fn paste_answers_no_question() {
