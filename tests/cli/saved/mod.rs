@@ -1,6 +1,7 @@
 //! Files as people save them, the reach of profiles, and the nodes that servers interpret.
 
 mod files;
+mod pipes;
 mod profiles;
 mod stores;
 mod system_nodes;
