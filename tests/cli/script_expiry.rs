@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write, read_to_string};
 use std::process::Stdio;
 use std::time::Duration;
 
-use zookeeper_blocking::testing::Server;
+use zookeeper_blocking::testing::{Ensemble, Server};
 
 use crate::screen::Screen;
 use crate::support::wait::{eventually, eventually_some};
@@ -16,7 +16,7 @@ const MESSAGE: &str =
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Expires the session that has created /mine, and waits until its client has the next one.
-fn expire(server: &Server) {
+fn expire(server: &Ensemble) {
     let node = eventually_some("the node exists", PATIENCE, || server.node("/mine"));
     server.expire(node.stat.ephemeral_owner).expect("the session lives");
     eventually("there is a new session", PATIENCE, || !server.sessions().is_empty());
@@ -84,6 +84,33 @@ fn message_costs_no_line_if_the_reader_of_stdout_has_left() {
     assert_eq!(read_to_string(stderr).expect("text"), MESSAGE);
     assert_eq!(zkctl.wait().expect("our own child").code(), Some(3));
     terminal.shows("$ zkctl get -n /a\nnew");
+}
+
+#[test]
+fn first_session_after_a_read_only_server_is_not_reported_but_its_expiry_is() {
+    let ensemble = Ensemble::builder().members(3).read_only(true).start().expect("ports");
+    let [first, others @ ..] = ensemble.members() else { panic!("three members") };
+    others.iter().for_each(|member| member.stop().expect("it runs"));
+    let terminal = Terminal::on(first.connect_string());
+    let mut zkctl = terminal.command("exec zkctl --read-only batch");
+    zkctl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut zkctl = zkctl.spawn().expect("a shell");
+    let mut script = zkctl.stdin.take().expect("piped");
+    let mut stdout = BufReader::new(zkctl.stdout.take().expect("piped")).lines();
+    let mut run = |line: &str| {
+        writeln!(script, "{line}").expect("it reads");
+        stdout.next().expect("a line").expect("text")
+    };
+    assert_eq!(run("ls /"), "zookeeper");
+    others.iter().for_each(|member| member.restart().expect("it is stopped"));
+    eventually("there is a session", PATIENCE, || !ensemble.sessions().is_empty());
+    assert_eq!(run("create -e /mine"), "/mine");
+    expire(&ensemble);
+    assert_eq!(run("create /a"), "/a");
+    drop(script);
+    let ended = zkctl.wait_with_output().expect("our own child");
+    assert!(ended.status.success(), "{ended:?}");
+    assert_eq!(String::from_utf8_lossy(&ended.stderr), MESSAGE);
 }
 
 #[test]
