@@ -55,3 +55,16 @@ fn container_is_not_taken_for_an_ephemeral_node() {
         ",
     );
 }
+
+#[test]
+fn owner_shows_the_address_of_a_client() {
+    let server = Ensemble::builder().members(1).start().expect("a loopback port");
+    let keeper = Keeper::start(server.members()[0].address());
+    Terminal::on(keeper.connect_string()).shows(
+        r#"
+        $ printf '%s\n' 'create -e /mine' "owner --format 'from {address}' /mine" | zkctl batch
+        /mine
+        from 127.0.0.1:[..]
+        "#,
+    );
+}

@@ -8,11 +8,12 @@
 //! | a `set_acl` loses the open entry of a longer list | `fixupACL`, before September 2026 |
 //! | an empty multi request stops the server | `KeeperStorage`, before September 2026 |
 //! | `/keeper` has nodes that cannot be deleted | `keeper_system_path` |
+//! | a line of `cons` has neither `/` nor `[1]` | `KeeperTCPHandler::dumpStats` |
 //! | a member that shuts down closes its clients' sessions | `KeeperDispatcher::shutdown` |
 //! | a container's owner is `i64::MIN`; see [`Keeper::add_container`] | ClickHouse's pull request 108908 |
 
 use std::collections::HashMap;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -30,7 +31,8 @@ pub struct Keeper {
 #[derive(Default)]
 struct State {
     is_down: bool,
-    sessions: Vec<ConnectResponse>,
+    /// Each with the address of its client.
+    sessions: Vec<(ConnectResponse, SocketAddr)>,
     fatal_requests: Vec<i32>,
     container_czxids: Vec<i64>,
 }
@@ -83,7 +85,7 @@ impl Keeper {
     pub fn shut_down(&self) {
         let mut state = self.state.lock().expect("no panic");
         state.is_down = true;
-        for session in state.sessions.drain(..) {
+        for (session, _) in state.sessions.drain(..) {
             raw::expire(self.server, session.session_id, &session.password);
         }
     }
@@ -97,13 +99,19 @@ impl Drop for Keeper {
     }
 }
 
-fn relay(client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Option<()> {
+fn relay(mut client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Option<()> {
     client.set_nodelay(true).ok()?;
     server.set_nodelay(true).ok()?;
-    let timeout_ms = ConnectRequest::decode(&receive(client)?).timeout_ms;
+    let mut head = [0; 4];
+    client.read_exact(&mut head).ok()?;
+    if head == *b"cons" {
+        return client.write_all(connections(state).as_bytes()).ok();
+    }
+    let handshake = read_frame(&mut head.chain(client)).ok()??;
+    let timeout_ms = ConnectRequest::decode(&handshake).timeout_ms;
     send(server, ConnectRequest { timeout_ms, ..ConnectRequest::new() }.encode())?;
     let session = ConnectResponse { read_only: None, ..ConnectResponse::decode(&receive(server)?) };
-    state.lock().expect("no panic").sessions.push(session.clone());
+    state.lock().expect("no panic").sessions.push((session.clone(), client.peer_addr().ok()?));
     send(client, session.encode())?;
 
     let ops_by_xid = Mutex::new(HashMap::new());
@@ -142,6 +150,14 @@ fn relay(client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Option
         while pass_request().is_some() {}
         server.shutdown(Shutdown::Both).ok()
     })
+}
+
+/// Returns the answer to `cons`.
+fn connections(state: &Mutex<State>) -> String {
+    let line = |(session, client): &(ConnectResponse, SocketAddr)| {
+        format!(" {client}(recved=1,sent=1,sid={:#018x},lop=NA)\n", session.session_id)
+    };
+    state.lock().expect("no panic").sessions.iter().map(line).collect()
 }
 
 fn is_fatal(op: i32, mut body: In<'_>) -> bool {
