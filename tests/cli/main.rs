@@ -30,6 +30,7 @@ mod lock_faults;
 mod locks;
 mod members;
 mod moves;
+mod multi_read_limits;
 mod no_writes;
 mod nodes;
 mod operations;

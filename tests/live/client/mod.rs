@@ -20,6 +20,7 @@ mod monitor_metrics;
 #[cfg(feature = "tracing")]
 mod monitor_tracing;
 mod monitors;
+mod multi_read_limits;
 mod operations;
 mod paths;
 mod protected_writes;

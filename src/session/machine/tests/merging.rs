@@ -337,7 +337,7 @@ fn merged_reads_make_no_request_that_a_server_refuses_as_too_large() {
 
 #[test]
 fn server_that_cannot_answer_merged_reads_is_asked_for_single_ones() {
-    for code in [Code::Unimplemented, Code::MarshallingError] {
+    for code in [Code::Unimplemented, Code::MarshallingError, Code::BadArguments] {
         let mut fixture = Fixture::merging();
         for token in 0..3 {
             fixture.request(OpCode::SetData, token, None);
