@@ -231,6 +231,33 @@ fn directory_without_a_selected_file_deletes_nothing() {
 }
 
 #[test]
+fn subdirectory_without_a_selected_file_is_a_node() {
+    for (content, options) in [("", ""), ("touch in/sub/.gitkeep;", "--exclude .gitkeep")] {
+        Terminal::new().shows(&format!(
+            "
+            $ cd $TMP; zkctl set -c /t/a 1; zkctl set -c /t/sub/b 2; mkdir -p in/sub
+            $ cd $TMP; {content} zkctl mirror -y @in /t {options} 2>/dev/null; zkctl ls -R /t
+            /t
+            /t/sub
+            "
+        ));
+    }
+}
+
+#[test]
+fn mirror_deletes_hg_and_svn_unless_they_are_excluded() {
+    for (options, left) in [("", ".git a"), ("--exclude .hg --exclude .svn", ".git .hg .svn a")] {
+        Terminal::new().shows(&format!(
+            "
+            $ cd $TMP; zkctl set -c /t/a 1; for name in .git .hg .svn; do mkdir -p out/$name; touch out/$name/file; done
+            $ cd $TMP; zkctl mirror -qy /t @out {options}; ls -A out | grep -v zknode | xargs
+            {left}
+            "
+        ));
+    }
+}
+
+#[test]
 fn other_ways_to_name_a_node_mean_the_current_servers() {
     Terminal::new().shows(
         r#"
