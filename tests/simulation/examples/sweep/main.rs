@@ -1,5 +1,5 @@
 //! Measures many cases in virtual time, and prints one line for each. `scripts/compare` runs it on
-//! two commits, so it uses only calls that commit fddb9cf3 has.
+//! two commits, so it uses only calls that the last release has.
 //!
 //! Arguments select the cells whose names begin with one of them. Each number in `ZK_SWEEP_ROUND`
 //! leads to other random choices.
