@@ -34,6 +34,7 @@ mod multi_read_limits;
 mod no_writes;
 mod nodes;
 mod operations;
+mod options;
 mod outages;
 mod private_nodes;
 mod prompts;
