@@ -1,18 +1,9 @@
-//! Tests that the programs and the stored data of the releases keep working.
+//! Tests that the stored data of every release opens.
 //! `tests/releases/run` adds the checks that need the git history.
 
 // Some helpers and imports serve only the tests that need Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
-#![allow(deprecated)]
 
-#[cfg(all(target_os = "linux", feature = "cli"))]
-mod command_lines;
-mod configuration;
-mod fixtures;
-mod methods;
-mod names;
-mod queues;
-mod sharder;
 #[cfg(feature = "serde")]
 mod stored_data;
 #[cfg(all(target_os = "linux", feature = "cli"))]

@@ -6,14 +6,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use zookeeper_blocking::recipes::discovery::{ServiceInstance, ServiceKind};
 use zookeeper_blocking::recipes::lock::Sequencer;
-use zookeeper_blocking::recipes::queue::QueueKind;
+use zookeeper_blocking::recipes::queue::{HeldItem, QueueKind};
 use zookeeper_blocking::recipes::value::{Codec, from_json, from_text};
 use zookeeper_blocking::recipes::*;
 use zookeeper_blocking::{Client, Result};
 
-use crate::fixtures::connect;
 use crate::support::server::{Ward, fresh_chroot};
 
+/// The timeout of calls that succeed.
+const LONG: Duration = Duration::from_secs(120);
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[test]
@@ -27,7 +28,8 @@ fn recipes_read_what_the_first_release_stored() -> Result<()> {
     let line = BufReader::new(writer.stdout.take().unwrap()).lines().next();
     assert_eq!(line.expect("the writer has failed").unwrap(), "stored");
 
-    let zk = connect(&chroot);
+    let zk = Client::builder(&chroot.connect_string()).connect_timeout(LONG).connect()?;
+    let zk = zk.with_timeout(LONG);
     plain_queues(&zk)?;
     values(&zk)?;
     leases(&zk)?;
@@ -78,7 +80,6 @@ fn plain_queues(zk: &Client) -> Result<()> {
             (b"", Some(999)),
         ],
     );
-    // The first release served the first two in the other order; see `guide::upgrading_from_0_1_0`.
     assert_items(
         &queue("curator", QueueKind::CuratorPriority),
         &[
@@ -108,11 +109,12 @@ fn plain_queues(zk: &Client) -> Result<()> {
     }
     assert_eq!(ids.count()?, 0);
 
-    let client = zk.clone();
-    let sharder = QueueSharder::new(zk, "/queues/shards", "/queues/shards-leader")?;
-    let shards = sharder.start(move |path| Queue::new(&client, path))?;
-    assert_eq!(shards.count(), 1);
-    assert_items(&shards.pick(), &[(b"sharded", Some(100))]);
+    // The step that `guide::upgrading` gives for the shards of a `QueueSharder`.
+    let mut shards = zk.get_children("/queues/shards")?;
+    shards.retain(|name| name.starts_with("queue-"));
+    assert_eq!(shards.len(), 1);
+    let shard = Queue::new(zk, &format!("/queues/shards/{}", shards[0]))?;
+    assert_items(&shard, &[(b"sharded", Some(100))]);
     Ok(())
 }
 

@@ -113,7 +113,9 @@ impl Glob {
     /// * [`Code::NoAuth`](crate::Code::NoAuth) without permission to read the node before the first
     ///   wildcard, [`Error::Closed`].
     pub fn open(client: &Client, pattern: &str) -> Result<Self> {
-        Self::open_until(client, pattern, client.call_deadline())
+        let glob = Self::launch(client, pattern, true)?;
+        glob.target.run(client.call_deadline(), "open", |call| glob.tree.wait_filled(call))?;
+        Ok(glob)
     }
 
     /// Like [`open`](Self::open), but returns at once, even while no server can be reached. The
@@ -127,12 +129,6 @@ impl Glob {
     /// [`Error::Invalid`] as for [`open`](Self::open), [`Error::Closed`].
     pub fn start(client: &Client, pattern: &str) -> Result<Self> {
         Self::launch(client, pattern, false)
-    }
-
-    pub(crate) fn open_until(client: &Client, pattern: &str, deadline: Deadline) -> Result<Self> {
-        let glob = Self::launch(client, pattern, true)?;
-        glob.target.run(deadline, "open", |call| glob.tree.wait_filled(call))?;
-        Ok(glob)
     }
 
     fn launch(client: &Client, pattern: &str, is_awaited: bool) -> Result<Self> {

@@ -130,9 +130,6 @@ struct LeaseHistory {
 pub struct LeaseHolder {
     /// The identifier that the holder has chosen.
     pub identifier: String,
-    #[doc(hidden)]
-    #[deprecated = "use `identifier`"]
-    pub holder: String,
     /// The end of the lease, in seconds since the Unix epoch.
     pub end_s: i64,
     /// The holder's fencing token.
@@ -140,9 +137,8 @@ pub struct LeaseHolder {
 }
 
 impl LeaseHolder {
-    #[allow(deprecated, reason = "programs still read `holder`")]
     fn new(LeaseRecord { holder, end }: LeaseRecord, fence: i64) -> Self {
-        Self { identifier: holder.clone(), holder, end_s: end, fence }
+        Self { identifier: holder, end_s: end, fence }
     }
 }
 

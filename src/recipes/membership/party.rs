@@ -175,7 +175,7 @@ impl Party {
         if name.contains(MEMBER_NAME_MARK) { Some(data.to_vec()) } else { None }
     }
 
-    pub(crate) fn new_member_node(&self) -> PersistentNode {
+    fn new_member_node(&self) -> PersistentNode {
         let name =
             self.target.below(&format!("{}{MEMBER_NAME_MARK}", NameStyle::Kazoo.unique_name("")));
         PersistentNode::of(self.target.at(name), self.identifier.clone())
@@ -213,7 +213,7 @@ impl ShallowParty {
         Some(identifier_in(name).into())
     }
 
-    pub(crate) fn new_member_node(&self) -> PersistentNode {
+    fn new_member_node(&self) -> PersistentNode {
         let name = format!("{}-{}", NameStyle::Kazoo.unique_name(""), self.identifier);
         PersistentNode::of(
             self.target.at(self.target.below(&name)),
@@ -241,7 +241,7 @@ pub(crate) fn identifier_in(name: &str) -> &str {
 /// ([`presence`](KeptNode::presence)).
 #[derive(Debug)]
 #[must_use = "dropping the membership leaves"]
-pub struct Membership(pub(crate) KeptNode);
+pub struct Membership(pub(super) KeptNode);
 
 impl Membership {
     /// Leaves, and waits for the server to confirm it.

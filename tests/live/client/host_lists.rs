@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{Lock, LockGuard};
+use zookeeper_blocking::recipes::lock::{Lock, LockGuard};
 use zookeeper_blocking::{Client, CreateMode, EventKind, Version};
 
 use crate::fixtures::clients::{doomed, expire, patience, through};

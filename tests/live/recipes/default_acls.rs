@@ -94,12 +94,8 @@ fn create_by_recipes(zk: &Client) -> Result<Vec<Box<dyn Any>>> {
     let writer = WriteLock::new(zk, "/writer")?;
     let curators = Semaphore::new(zk, "/curators", 1)?.name_style(NameStyle::Curator);
     let permanent = ServiceInstance::new("a").kind(ServiceKind::Permanent);
-    #[allow(deprecated)]
-    let shards = zookeeper_blocking::recipes::QueueSharder::new(zk, "/shards", "/sharder")?
-        .start(|_| Ok(()))?;
     Ok(vec![
         Box::new(guard),
-        Box::new(shards),
         Box::new(jobs.get()?),
         Box::new(writer.downgrade(writer.acquire()?)?),
         Box::new(MultiLock::new().read_lock(ReadLock::new(zk, "/reader")?).acquire()?),

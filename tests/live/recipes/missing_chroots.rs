@@ -22,7 +22,6 @@ type Way = fn(&Client, [Acl; 1]) -> Result<()>;
 
 const P: &str = "/public";
 
-#[allow(deprecated)]
 const WAYS: &[(&str, Way)] = &[
     ("ensure_path", |zk, _| zk.ensure_path(P)),
     ("ensure_path_with", |zk, acl| zk.ensure_path_with(P, CreateMode::Persistent, &acl)),
@@ -62,10 +61,6 @@ const WAYS: &[(&str, Way)] = &[
         Semaphore::new(zk, P, 2)?.acl(acl).name_style(NameStyle::Curator).acquire().map(drop)
     }),
     ("count", |zk, acl| SharedCount::new(zk, P, 0)?.acl(acl).set(1).map(drop)),
-    ("sharder", |zk, acl| {
-        let sharder = zookeeper_blocking::recipes::QueueSharder::new(zk, P, "/sharder")?;
-        sharder.acl(acl).start(|_| Ok(())).map(drop)
-    }),
 ];
 
 #[test]

@@ -56,27 +56,8 @@ pub(crate) enum HandlerOutcome {
     Failed(ErrorMode),
 }
 
-/// The form in which a handler gets an item that was taken out. The deprecated queues have their
-/// own forms.
-pub(crate) trait FromItem {
-    fn from_item(item: Item) -> Self;
-
-    /// Returns the name of the item's node.
-    fn name(&self) -> &str;
-}
-
-impl FromItem for Item {
-    fn from_item(item: Item) -> Self {
-        item
-    }
-
-    fn name(&self) -> &str {
-        &self.name
-    }
-}
-
 /// A plain queue, whose items are removed before they are processed.
-impl<I: FromItem> ItemSource<I> for ItemStore {
+impl ItemSource<Item> for ItemStore {
     fn target(&self) -> &Target {
         &self.target
     }
@@ -91,32 +72,31 @@ impl<I: FromItem> ItemSource<I> for ItemStore {
         _: &Arc<StopRequest>,
         policy: &dyn SkipPolicy,
         call: &Call<'_>,
-    ) -> Result<Vec<I>> {
-        let items = self.take_in_call(max, WhenEmpty::Wait, Some(policy), call)?;
-        Ok(items.into_iter().map(I::from_item).collect())
+    ) -> Result<Vec<Item>> {
+        self.take_in_call(max, WhenEmpty::Wait, Some(policy), call)
     }
 
-    fn path_of(&self, item: &I) -> String {
-        self.target.below(item.name())
+    fn path_of(&self, item: &Item) -> String {
+        self.target.below(&item.name)
     }
 
     fn holds_items(&self) -> bool {
         false
     }
 
-    fn key_of(&self, item: &I) -> ItemKey {
-        ItemKey::of_name(item.name())
+    fn key_of(&self, item: &Item) -> ItemKey {
+        ItemKey::of_name(&item.name)
     }
 
     fn items_path(&self) -> &str {
         &self.target.path
     }
 
-    fn is_lost(&self, _: &I) -> bool {
+    fn is_lost(&self, _: &Item) -> bool {
         false
     }
 
-    fn settle(&self, _: I, _: HandlerOutcome) -> Result<Option<String>> {
+    fn settle(&self, _: Item, _: HandlerOutcome) -> Result<Option<String>> {
         Ok(None)
     }
 }
