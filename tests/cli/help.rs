@@ -126,7 +126,7 @@ fn manual_pages_are_written() {
         zkctl-acl-rm.1
         $ find $TMP/man1 -size 0
         $ zkctl man | head -3 | tail -1
-        .TH zkctl 1  "zkctl 0.1.[..]" 
+        .TH zkctl 1  "zkctl 0.[..]" 
         $ zkctl man /dev/null/man
         zkctl: /dev/null/man: Not a directory (os error 20)
         [125]
@@ -138,8 +138,10 @@ fn manual_pages_are_written() {
 fn spellings_of_other_tools_get_a_tip() {
     Terminal::new().shows(
         r#"
-        $ for line in 'put /a 1' health ruok backup 'get /a -o json' 'export /a file' 'lock /l ls -l' 'watch /a true'; do zkctl $line; done 2>&1 | grep tip:
+        $ for line in 'put /a 1' 'cat /a' 'del /a' health ruok backup 'get /a -o json' 'export /a file' 'lock /l ls -l' 'watch /a true'; do zkctl $line; done 2>&1 | grep tip:
           tip: `zkctl set -c PATH DATA` [..]
+          tip: `zkctl get PATH` [..]
+          tip: `zkctl rm PATH` [..]
           tip: `zkctl status` [..]
           tip: [..] `zkctl 4lw ruok`
           tip: `zkctl export PATH >FILE` [..]

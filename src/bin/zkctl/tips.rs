@@ -42,6 +42,8 @@ fn for_command(name: &str) -> Option<&'static str> {
     let is_port = |text: &str| text.starts_with(|first: char| first.is_ascii_digit());
     Some(match name {
         "put" => "`zkctl set -c PATH DATA` writes a node, and creates it if it is missing",
+        "cat" => "`zkctl get PATH` prints the data of a node",
+        "del" => "`zkctl rm PATH` deletes a node",
         "mkdir" => "`zkctl create -p PATH` creates a node with its parents",
         "health" | "endpoint" => "`zkctl status` checks the servers",
         "ruok" | "mntr" | "srvr" => "4lw sends a four-letter word, as in `zkctl 4lw ruok`",

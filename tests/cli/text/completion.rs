@@ -74,8 +74,9 @@ fn names_are_not_offered_where_they_would_be_syntax() {
         $ ZKCTL_TIMEOUT=30s COMPLETE=bash zkctl -- zkctl rm '"/a$'
         $ ZKCTL_TIMEOUT=30s COMPLETE=zsh _CLAP_COMPLETE_INDEX=2 zkctl -- zkctl rm '/a\$'
         /a$(b)
-        $ ZKCTL_TIMEOUT=30s COMPLETE=bash _CLAP_IFS=, _CLAP_COMPLETE_INDEX=2 zkctl -- zkctl rm /a -r
-        /a\$\(b\),/a:1,
+        $ ZKCTL_TIMEOUT=30s COMPLETE=bash zkctl -- zkctl rm /a
+        /a\$\(b\)
+        /a:1
         "#,
     );
 }

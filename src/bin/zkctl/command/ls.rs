@@ -17,7 +17,7 @@ pub(crate) struct Ls {
     path: String,
 
     /// List the whole subtree, as absolute paths
-    #[arg(short = 'R', short_alias = 'r', long)]
+    #[arg(short = 'R', visible_short_alias = 'r', long)]
     pub(crate) recursive: bool,
 
     /// Also print the node's metadata; with -R, only for --json and --format

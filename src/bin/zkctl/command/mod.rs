@@ -95,7 +95,6 @@ commands! {
     Exists(exists),
     Export(export),
     Find(find),
-    #[command(alias = "cat")]
     Get(get),
     Grep(grep),
     Import(import),
@@ -109,7 +108,6 @@ commands! {
     Queue(queue),
     Quota(quota),
     Reconfig(reconfig),
-    #[command(alias = "del")]
     Rm(rm),
     Serve(serve),
     Service(service),

@@ -20,7 +20,7 @@ pub(crate) struct Rm {
     version: Option<i32>,
 
     /// Delete whole subtrees
-    #[arg(short, short_alias = 'R', long)]
+    #[arg(short, visible_short_alias = 'R', long)]
     recursive: bool,
 
     /// Succeed if a node does not exist

@@ -88,18 +88,13 @@ impl EnvCompleter for ShellAdapter {
 /// bash replaces only the end of a word: what follows a colon or an open quote.
 fn complete_bash(
     command: &mut Command,
-    mut words: Vec<OsString>,
+    words: Vec<OsString>,
     directory: Option<&Path>,
     to: &mut dyn Write,
 ) -> io::Result<()> {
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    // A script that an earlier release has printed passes all words, and not the line.
-    if let Some(index) = variable("_CLAP_COMPLETE_INDEX").and_then(|text| text.parse().ok()) {
-        words.truncate(usize::saturating_add(index, 1));
-    }
-    let separator = variable("_CLAP_IFS").unwrap_or_else(|| "\n".into());
     let end = words.last().and_then(|end| end.to_str()).unwrap_or_default().to_owned();
-    let line = variable("_ZKCTL_LINE").unwrap_or_else(|| rejoin_words(words).join(" "));
+    let line = std::env::var("_ZKCTL_LINE").ok().filter(|line| !line.is_empty());
+    let line = line.unwrap_or_else(|| rejoin_words(words).join(" "));
     let typed = PartialLine::new(&line);
     if typed.expands || !line.ends_with(&end) {
         return Ok(());
@@ -116,7 +111,7 @@ fn complete_bash(
                 text.insert(0, quote);
             }
         }
-        write!(to, "{text}{separator}")?;
+        writeln!(to, "{text}")?;
     }
     Ok(())
 }
