@@ -4,7 +4,7 @@
 //! write. If the parsing fails, the server stops, and it fails again at each start.
 //!
 //! Servers up to 3.6 also fail on some quotas that later servers read, such as `count=5`. These are
-//! sent, because they are valid on the later servers; `guide::compatibility` states that limit.
+//! sent, because they are valid on the later servers; `Error::Invalid` states that limit.
 //!
 //! Source: ZooKeeper 3.8 and 3.9: `DataTree` (`createNode`, `deleteNode`, `updateQuotaStat`,
 //! `traverseNode`), `PathTrie`, `StatsTrack`, and `PrepRequestProcessor` for `reconfig`.

@@ -86,7 +86,8 @@ pub enum ServiceKind {
     Dynamic,
     /// Like `Dynamic`, with a number in the name of the node. Can be read, but not registered.
     DynamicSequential,
-    /// Until it is unregistered or deleted: a persistent node.
+    /// Until it is unregistered or deleted: a persistent node. Dropping its
+    /// [`Registration`](super::Registration) deletes the node too.
     Permanent,
     /// The same as `Permanent`. Curator treats the two kinds alike too.
     Static,

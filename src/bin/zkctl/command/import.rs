@@ -51,7 +51,7 @@ pub(crate) struct Import {
 
     /// Let a line without data erase the node's data, and a line without acl or with an empty one
     /// open the node to everyone. Also accept an ACL that looks like a mistake. Use it to restore a
-    /// backup of zkctl 0.1.0
+    /// backup without has_acls, but never one that was made with --no-acl: that opens every node
     #[arg(long)]
     exact: bool,
 

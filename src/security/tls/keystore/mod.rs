@@ -9,8 +9,8 @@
 //! | [`store`], [`error`] | the result of reading a store |
 //!
 //! The ciphers come from RustCrypto, and the hashes from *ring*. The crates that read whole stores
-//! do not fit: `p12-keystore` has one password for the store and its keys, and depends on a crate
-//! that needs Rust 1.87; `jks` allocates whatever length a file states.
+//! do not fit: `p12-keystore` has one password for the store and its keys, and brings 54 more
+//! crates; `jks` allocates whatever length a file states.
 
 mod asn1;
 mod certificate;
