@@ -388,12 +388,17 @@ fn describe_sent(sent: bool) -> &'static str {
 }
 
 fn describe_connection_loss(sent: bool, at: &At) -> String {
+    if matches!(at.op, "close" | "detach") && at.cause.as_deref() == Some(LOST_WRITES) {
+        return "unfinished".into();
+    }
     // `Client::close` fails this way even if the client had no connection.
     if at.op == "close" && at.path.is_empty() {
         return "no server confirmed it; the session remains until it times out".into();
     }
     format!("connection lost {}", describe_sent(sent))
 }
+
+const LOST_WRITES: &str = "submitted writes have got no reply, and may be lost";
 
 /// The possible causes of [`Code::InvalidAcl`].
 const INVALID_ACL_HINT: &str =
@@ -412,6 +417,11 @@ const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme,
 const BYTE_LIMIT_MESSAGE: &str = "bytes are already waiting to be sent";
 
 impl Error {
+    /// Returns the error of a `close` or a `detach` after which submitted writes may be missing.
+    pub(crate) fn lost_writes(op: &'static str) -> Self {
+        Self::ConnectionLoss { sent: true, at: At::new(op, "") }.with_cause(LOST_WRITES)
+    }
+
     /// Creates the error that a call returns if the server replies with `code`, to test code that
     /// handles errors. Needs the feature `testing`.
     ///

@@ -17,28 +17,47 @@ pub(crate) struct ClientCore {
     /// The threads. The call that ends the client takes them out and joins them.
     threads: Mutex<Option<Threads>>,
     event_thread: thread::ThreadId,
-    pub(crate) close_timeout: Duration,
+    /// The close timeout, if the program has chosen one.
+    close_timeout: Option<Duration>,
 }
 
 impl ClientCore {
-    pub(crate) fn new(shared: Arc<Shared>, threads: Threads, close_timeout: Duration) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        threads: Threads,
+        close_timeout: Option<Duration>,
+    ) -> Self {
         let event_thread = threads.event.thread().id();
         Self { shared, threads: Mutex::new(Some(threads)), event_thread, close_timeout }
     }
 
+    pub(crate) fn close_timeout(&self) -> Duration {
+        self.close_timeout.unwrap_or(DEFAULT_CLOSE_TIMEOUT)
+    }
+
+    /// Returns until when an end that begins now waits for the submitted writes. Only a close
+    /// timeout that the program has chosen limits that wait.
+    pub(crate) fn writes_until(&self, timeout: Option<Duration>) -> Instant {
+        self.shared.submitted_writes.wait_until(timeout.or(self.close_timeout).map(deadline_after))
+    }
+
     /// Ends the client: sends the requests submitted before, closes the session and ends both
-    /// threads. Aborts whatever is unfinished at `deadline`.
-    pub(crate) fn close(&self, deadline: Instant) -> Result<()> {
+    /// threads. `timeout` replaces the client's close timeout.
+    pub(crate) fn close(&self, timeout: Option<Duration>) -> Result<()> {
         let at = || At::new("close", "");
         if self.shared.is_forked() {
             return Err(Error::Forked { at: at() });
         }
+        let writes_until = self.writes_until(timeout);
+        let deadline = deadline_after(timeout.unwrap_or_else(|| self.close_timeout()));
         // If this cannot be queued, the IO thread has already ended.
-        let _ = self.shared.command(Command::Close { deadline });
-        if !self.wait_ended(deadline) {
-            return Err(Error::Timeout { sent: true, at: at() });
-        }
-        if self.shared.is_session_ended() {
+        let _ = self.shared.command(Command::Close { deadline, writes_until });
+        let has_ended = self.wait_closed(deadline, writes_until);
+        if self.shared.submitted_writes.has_lost_write() {
+            Err(Error::lost_writes("close"))
+        } else if !has_ended {
+            Err(Error::Timeout { sent: true, at: at() })
+        } else if self.shared.is_session_ended() {
             Ok(())
         } else {
             Err(Error::ConnectionLoss { sent: true, at: at() })
@@ -50,22 +69,30 @@ impl ClientCore {
     /// A server may have accepted the client after the caller stopped waiting. If the client
     /// `is_attached` to an existing session, that session stays alive.
     pub(crate) fn abandon(&self, is_attached: bool) {
-        let deadline = Instant::now() + self.close_timeout.min(MAX_DROP_WAIT);
-        let end = if is_attached { Command::Leave } else { Command::Close { deadline } };
+        let deadline = Instant::now() + self.close_timeout().min(MAX_DROP_WAIT);
+        let close = Command::Close { deadline, writes_until: deadline };
+        let end = if is_attached { Command::Leave } else { close };
         let _ = self.shared.command(end);
         if !self.wait_ended(Instant::now()) {
             drop(self.threads.lock().take());
         }
     }
 
+    /// Like [`wait_ended`](Self::wait_ended), but the IO thread may go on until `writes_until`. If
+    /// it does, the callbacks of the last writes get a little more time.
+    fn wait_closed(&self, deadline: Instant, writes_until: Instant) -> bool {
+        if writes_until <= deadline || self.shared.wait_ended(deadline + REPORT_TIME, false) {
+            return self.wait_ended(deadline);
+        }
+        self.shared.wait_ended(writes_until + REPORT_TIME, false);
+        self.wait_ended(writes_until.min(Instant::now() + self.close_timeout()))
+    }
+
     /// Waits for the threads to end, and joins them. On the event thread, which cannot wait for
     /// itself, this waits only for the IO thread.
     pub(crate) fn wait_ended(&self, deadline: Instant) -> bool {
         let on_event_thread = thread::current().id() == self.event_thread;
-        // The IO thread itself stops at `deadline`. Give it a little more time to report the
-        // result.
-        let join_deadline = deadline + Duration::from_millis(100);
-        if !self.shared.wait_ended(join_deadline, !on_event_thread) {
+        if !self.shared.wait_ended(deadline + REPORT_TIME, !on_event_thread) {
             return false;
         }
         if let Some(threads) = self.threads.lock().take() {
@@ -91,12 +118,13 @@ impl Drop for ClientCore {
         if self.threads.lock().is_none() {
             return;
         }
-        let deadline = Instant::now() + self.close_timeout.min(MAX_DROP_WAIT);
-        if self.shared.command(Command::Close { deadline }).is_err() {
+        let deadline = Instant::now() + self.close_timeout().min(MAX_DROP_WAIT);
+        let writes_until = self.writes_until(None);
+        if self.shared.command(Command::Close { deadline, writes_until }).is_err() {
             // The client has already ended. Join its threads if that has not been done yet.
             self.wait_ended(Instant::now());
         } else if thread::current().id() != self.event_thread {
-            self.wait_ended(deadline);
+            self.wait_closed(deadline, writes_until);
         }
     }
 }
@@ -109,3 +137,8 @@ pub(crate) fn deadline_after(timeout: Duration) -> Instant {
 
 /// How long dropping the last handle waits for the session to close.
 const MAX_DROP_WAIT: Duration = Duration::from_secs(1);
+
+const DEFAULT_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The IO thread itself keeps the deadlines of an end, and gets this long to report the result.
+pub(crate) const REPORT_TIME: Duration = Duration::from_millis(100);

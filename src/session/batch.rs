@@ -54,6 +54,11 @@ impl BatchReplies {
         self.replies.len()
     }
 
+    /// Returns why the last requests have got no reply, if they have got none.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        self.failure
+    }
+
     /// Records that the remaining requests get no reply.
     pub(crate) fn fail(&mut self, failure: Failure) {
         self.failure = Some(failure);

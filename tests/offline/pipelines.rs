@@ -58,7 +58,7 @@ fn nothing_of_a_pipeline_is_done_after_something_was_never_sent() {
     };
     let dropped = || {
         let pipeline = client.pipeline();
-        drop(pipeline.submit(ops::SetData::new("/part", "new")).expect("queued"));
+        drop(pipeline.submit(ops::GetData::new("/part")).expect("queued"));
         pipeline
     };
     let ready = |pipeline: Client| pipeline.submit(ops::Create::new("/ready")).expect("queued");
@@ -186,7 +186,7 @@ fn what_comes_before_something_that_was_never_sent_is_done() {
     let dropped = client.pipeline();
     let late = client.pipeline();
     let before = [&dropped, &late].map(|pipeline| pipeline.submit(set("/before")).expect("queued"));
-    drop(dropped.submit(set("/part")).expect("queued"));
+    drop(dropped.submit(ops::GetData::new("/part")).expect("queued"));
     let (called, calls) = mpsc::channel();
     let hasty = late.with_timeout(Duration::from_millis(20));
     let callback = move |result| drop(called.send(result));

@@ -64,6 +64,7 @@ pub(crate) struct Call<'a> {
     is_auxiliary: bool,
     is_urgent: bool,
     is_try_only: bool,
+    is_submitted_write: bool,
 }
 
 /// What a call has done and seen so far.
@@ -183,6 +184,7 @@ impl<'a> CallBuilder<'a> {
             is_auxiliary: false,
             is_urgent: false,
             is_try_only: false,
+            is_submitted_write: false,
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::io::handoff::event::{Callback, Event};
 use crate::io::handoff::primitives::Instant;
-use crate::io::handoff::slot::{Abandoned, Slot, WaitPolicy, Wake};
+use crate::io::handoff::slot::{Abandoned, LastingEffect, Slot, WaitPolicy, Wake};
 use crate::session::{Failure, Outcome};
 use crossbeam_channel::Sender;
 
@@ -40,6 +40,15 @@ pub(crate) fn deliver(run: Box<dyn Callback>, outcome: Outcome) {
     }
 }
 
+/// Returns a callback for [`Slot::hand_over`], whose deadline the IO thread enforces. The rules of
+/// [`Completion::on_io_thread`] apply to it.
+pub(crate) fn internal_callback(
+    run: impl FnOnce(Outcome) + Send + 'static,
+    deadline: Option<Instant>,
+) -> Box<dyn Callback> {
+    Box::new(ClosureCallback { run, deadline, events: None })
+}
+
 /// The receiver of the outcome of one request.
 #[derive(Debug)]
 pub(crate) struct Completion(Option<Slot>);
@@ -64,8 +73,7 @@ impl Completion {
     /// user's callback can delay it. It must not block, and must not call or drop anything that
     /// belongs to the user.
     pub(crate) fn on_io_thread(run: impl FnOnce(Outcome) + Send + 'static) -> Self {
-        let callback = ClosureCallback { run, deadline: None, events: None };
-        Self(Some(Slot::with_callback(Box::new(callback))))
+        Self(Some(Slot::with_callback(internal_callback(run, None))))
     }
 
     /// Cancels the delivery, because the request was refused before it was queued.
@@ -95,6 +103,31 @@ impl Completion {
         self.0.as_ref().is_some_and(|slot| slot.wait_policy == WaitPolicy::Always)
     }
 
+    pub(crate) fn set_lasting_effect(&mut self, effect: LastingEffect) {
+        if let Some(slot) = &mut self.0 {
+            slot.lasting_effect = effect;
+        }
+    }
+
+    /// Whether this is a submitted write that has not reached its deadline.
+    pub(crate) fn is_open_write(&self) -> bool {
+        let is_open =
+            |slot: &Slot| slot.lasting_effect == LastingEffect::Write && !slot.is_abandoned();
+        self.0.as_ref().is_some_and(is_open)
+    }
+
+    /// Whether the request was queued with a callback.
+    pub(crate) fn has_callback(&self) -> bool {
+        self.0.as_ref().is_some_and(Slot::has_callback)
+    }
+
+    /// Returns the slot if it has a callback, or may get one by [`Slot::hand_over`].
+    fn slot_with_callback(&self) -> Option<&Slot> {
+        self.0
+            .as_ref()
+            .filter(|slot| slot.has_callback() || slot.lasting_effect != LastingEffect::None)
+    }
+
     pub(crate) fn is_pipelined(&self) -> bool {
         self.0.as_ref().is_some_and(|slot| slot.is_pipelined)
     }
@@ -112,7 +145,7 @@ impl Completion {
     /// Returns the deadline of a callback, which the IO thread enforces. A waiting thread enforces
     /// its own deadline.
     pub(crate) fn callback_deadline(&self) -> Option<Instant> {
-        self.0.as_ref().filter(|slot| slot.has_callback())?.callback_deadline()
+        self.slot_with_callback()?.callback_deadline()
     }
 
     /// Delivers the outcome. A callback gets it at once. If a thread waits for the outcome, the
@@ -132,7 +165,7 @@ impl Completion {
     /// If the callback's deadline has passed, delivers a timeout to the callback and returns true.
     /// A later reply is ignored.
     pub(crate) fn expire(&mut self, now: Instant) -> bool {
-        let Some(slot) = self.0.as_ref().filter(|slot| slot.has_callback()) else { return false };
+        let Some(slot) = self.slot_with_callback() else { return false };
         let Some(callback) = slot.expire(|deadline| now >= deadline) else { return false };
         let failure = Failure::Timeout { sent: slot.is_sent() };
         self.0 = None;

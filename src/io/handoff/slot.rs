@@ -100,6 +100,17 @@ pub(crate) enum WaitPolicy {
     Always,
 }
 
+/// What a request does for the program besides its reply. A request with such an effect continues
+/// until its deadline, even if its `Pending` is dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LastingEffect {
+    None,
+    /// It sets a watch with a user's callback.
+    Watch,
+    /// It is a [submitted write](crate::io::submitted_writes).
+    Write,
+}
+
 /// One end of an entry in a slab.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
@@ -111,9 +122,7 @@ pub(crate) struct Slot {
     pub(crate) wait_policy: WaitPolicy,
     /// Whether the request belongs to a pipeline, and so must not move to another connection.
     pub(crate) is_pipelined: bool,
-    /// Whether the request has a lasting effect even if its reply is dropped: it sets a watch with
-    /// a user's callback.
-    pub(crate) has_lasting_effect: bool,
+    pub(crate) lasting_effect: LastingEffect,
     /// Whether the caller queued the request without waiting for the reply at once. Such a caller
     /// may fork, and then wait for the reply in the child.
     pub(crate) is_pending: bool,
@@ -164,7 +173,7 @@ impl Slot {
             has_callback: false,
             wait_policy: WaitPolicy::AsConfigured,
             is_pipelined: false,
-            has_lasting_effect: false,
+            lasting_effect: LastingEffect::None,
             is_pending: false,
         }
     }
@@ -178,6 +187,19 @@ impl Slot {
 
     pub(crate) fn has_callback(&self) -> bool {
         self.has_callback
+    }
+
+    /// Lets `callback` take the place of the caller. If the outcome has already arrived, calls it
+    /// at once.
+    pub(crate) fn hand_over(&self, callback: Box<dyn Callback>) {
+        let mut state = self.state();
+        match std::mem::take(&mut *state) {
+            SlotState::Outcome(outcome) => {
+                drop(state);
+                callback.run(outcome);
+            }
+            _ => *state = SlotState::Callback(callback),
+        }
     }
 
     fn phase(&self) -> &AtomicU8 {

@@ -45,6 +45,11 @@ fn ms(n: u64) -> Duration {
 }
 
 impl Fixture {
+    /// Returns the command that closes the client.
+    fn close(&self) -> Command {
+        Command::Close { deadline: self.now + TIMEOUT, writes_until: self.now }
+    }
+
     fn new() -> Self {
         Self::with(|_| ())
     }
@@ -479,7 +484,7 @@ fn postponed_request_is_sent_at_once_to_a_server_that_accepts_writes_and_before_
 
     let _postponed = postpone(&fixture, ms(500));
     fixture.turn();
-    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.shared.command(fixture.close()).unwrap();
     fixture.turn();
     assert_eq!(fixture.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
 }

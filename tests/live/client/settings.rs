@@ -94,3 +94,19 @@ fn session_timeout_that_the_server_cuts_is_warned_of() {
         }
     });
 }
+
+#[test]
+fn failures_of_dropped_writes_are_logged_sparingly() {
+    alone(test_name!("failures_of_dropped_writes_are_logged_sparingly"), || {
+        let warnings = lines_with("nobody reads its result");
+        let chroot = fresh_chroot();
+        let zk = Client::connect(&chroot.connect_string()).expect("serves");
+        let create = |path: String| op::Create::new(path);
+        (0..100).for_each(|n| drop(zk.submit(create(format!("/{n}")))));
+        (0..100).for_each(|n| drop(zk.submit(create(format!("/missing/{n}")))));
+        zk.close().expect("a refusal is an answer");
+        let warnings = warnings.lock().expect("no panic");
+        assert_eq!(warnings.len(), 7, "{warnings:?}");
+        assert!(warnings.iter().all(|line| line.contains("/missing/")), "{warnings:?}");
+    });
+}

@@ -6,6 +6,7 @@ mod late_creates;
 mod lost_answers;
 mod reconnects;
 mod silence;
+mod submitted_writes;
 mod unanswered_writes;
 
 use std::time::{Duration, Instant};

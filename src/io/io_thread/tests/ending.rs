@@ -1,6 +1,7 @@
 //! How a client ends, and what becomes of its calls and its session.
 
 use super::*;
+use crate::io::command::Detach;
 
 #[test]
 fn whatever_waits_when_the_client_ends_is_told_why() {
@@ -35,7 +36,7 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
 fn client_that_never_got_the_session_it_was_to_continue_leaves_it_alone() {
     let mut fixture =
         Fixture::with(|setup| setup.session_to_attach = Some(Handover::new(7, [9; 16])));
-    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.shared.command(fixture.close()).unwrap();
     fixture.turn();
     assert!(fixture.io.has_ended, "before a server accepts the session, and is asked to end it");
 }
@@ -46,7 +47,8 @@ fn nothing_behind_a_detach_reaches_the_session() {
     fixture.wrote();
     let detach = |_| {
         let shared = fixture.shared.clone();
-        let command = |answer| Command::Detach { pin: None, answer };
+        let command =
+            |answer| Command::Detach(Detach { pin: None, writes_until: Instant::now(), answer });
         std::thread::spawn(move || shared.query(None, command).ok())
     };
     let waiting_detaches: Vec<_> = (0..2).map(detach).collect();
@@ -55,7 +57,7 @@ fn nothing_behind_a_detach_reaches_the_session() {
     }
     // Other threads do not know yet that the client has ended.
     let late = fixture.submit(5);
-    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.shared.command(fixture.close()).unwrap();
     fixture.turn();
     assert!(
         fixture.io.has_ended && fixture.wrote().is_empty(),
@@ -64,7 +66,11 @@ fn nothing_behind_a_detach_reaches_the_session() {
     fixture.io.shut_down(SessionState::Closed);
     assert_eq!(failure(&late), Some(Failure::Closed { sent: false }));
     let given = waiting_detaches.into_iter().filter_map(|detach| detach.join().unwrap());
-    assert_eq!(given.map(|session| session.id).collect::<Vec<_>>(), [7], "only one has it");
+    assert_eq!(
+        given.map(|session| session.unwrap().id).collect::<Vec<_>>(),
+        [7],
+        "only one has it"
+    );
 }
 
 #[test]
@@ -72,7 +78,7 @@ fn second_close_changes_nothing() {
     let mut fixture = Fixture::connected();
     fixture.wrote();
     for _ in 0..2 {
-        fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+        fixture.shared.command(fixture.close()).unwrap();
         fixture.pass(ms(10));
     }
     assert_eq!(fixture.wrote(), [OpCode::CloseSession.raw()]);
@@ -90,7 +96,7 @@ fn second_close_changes_nothing() {
 #[test]
 fn client_ends_with_the_confirmation_though_the_server_does_not_hang_up() {
     let mut fixture = Fixture::connected();
-    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.shared.command(fixture.close()).unwrap();
     fixture.turn();
     fixture.wrote();
     assert!(!fixture.io.has_ended);
@@ -103,7 +109,7 @@ fn close_comes_after_the_requests_that_wait_for_a_full_socket() {
     let mut fixture = Fixture::connected();
     fixture.wrote();
     let _slots = [fixture.submit(MAX_OUTPUT_BYTES), fixture.submit(5)];
-    fixture.shared.command(Command::Close { deadline: fixture.now + TIMEOUT }).unwrap();
+    fixture.shared.command(fixture.close()).unwrap();
     fixture.turn();
     assert_eq!(fixture.wrote(), [OpCode::GetData.raw()]);
     fixture.io.send_backlog(fixture.now);
