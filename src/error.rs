@@ -331,7 +331,8 @@ pub enum Error {
     /// * a quota whose text ZooKeeper 3.8 and 3.9 cannot parse;
     /// * a `reconfig` with a backslash or a line end in a server's address;
     /// * a transaction whose `auth` entries make it [too long](crate::Transaction#limits) for the
-    ///   servers' log.
+    ///   servers' log;
+    /// * a create that gives a session [too many ephemeral nodes](crate::Session#ephemeral-nodes).
     ///
     /// Servers up to 3.6 also crash on some quotas that the client accepts, such as `count=5`. Write
     /// their quotas with exactly two parts, such as `count=5,bytes=-1`, and with a count that fits

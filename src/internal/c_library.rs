@@ -23,6 +23,13 @@ pub fn with_strict_order(mut builder: ClientBuilder, stall_timeout: Duration) ->
     builder.call_timeout(None)
 }
 
+/// Lets the client send requests of any size, and tells it the servers' `jute.maxbuffer`, from which
+/// the limit of a record in their log follows. A value below the servers' default means that default.
+pub fn with_server_max_buffer(mut builder: ClientBuilder, bytes: usize) -> ClientBuilder {
+    builder.server_max_buffer = Some(bytes);
+    builder.max_request(i32::MAX as usize)
+}
+
 /// Removes the watch of `watcher` from the client, and the watches that its open reads would set.
 /// Sends no request, and does not wait.
 pub fn remove_watcher(client: &Client, watcher: Arc<SharedWatcher>) {

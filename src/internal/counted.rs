@@ -106,6 +106,7 @@ impl Session {
             may_need_sasl: false,
             max_reply: 1024 * 1024,
             max_request: 1024 * 1024,
+            max_log_record: 2 << 20,
         };
         let now = Instant::now();
         let frames = FrameBuffer::new(1024 * 1024);

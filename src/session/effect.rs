@@ -26,8 +26,6 @@ pub(crate) enum Effect<T, W> {
     Publish(SessionState),
     /// Report the state to the listeners.
     Announce(SessionState),
-    /// Warn that the session's ephemeral paths take `bytes` bytes in total; see `ephemerals.rs`.
-    ManyEphemerals { bytes: usize },
     /// Warn that merged replies of `bytes` bytes were in flight together; see `merge/copies.rs`.
     LargeMergedReplies { bytes: usize },
 }

@@ -35,7 +35,7 @@ pub(crate) mod counters;
 #[cfg(feature = "sasl")]
 pub(crate) mod digest_md5;
 mod effect;
-mod ephemerals;
+pub(crate) mod ephemerals;
 pub(crate) mod event;
 mod failure;
 pub(crate) mod features;

@@ -15,6 +15,7 @@ mod merging;
 mod programs;
 mod runtime;
 mod sasl;
+mod server_limits;
 mod styles;
 mod tls;
 mod torture;

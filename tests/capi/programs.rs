@@ -130,6 +130,17 @@ pub(crate) fn run_with(library: &Path, command: &mut Command) -> Ended {
 /// Runs a case of a program, and expects its claim to hold. Returns what it wrote.
 #[track_caller]
 pub(crate) fn case(name: &'static str, case: &str, connect_string: &str, argument: &str) -> String {
+    case_with(&[], name, case, connect_string, argument)
+}
+
+/// Like [`case`], with these environment variables.
+pub(crate) fn case_with(
+    variables: &[(&str, &str)],
+    name: &'static str,
+    case: &str,
+    connect_string: &str,
+    argument: &str,
+) -> String {
     let program = program(name);
     // A forked child loses what only the threads of its parent knew. Memory that a program can
     // still reach is not lost.
@@ -170,7 +181,7 @@ pub(crate) fn case(name: &'static str, case: &str, connect_string: &str, argumen
         }
         None => Command::new(program),
     };
-    command.args([case, connect_string, argument]);
+    command.args([case, connect_string, argument]).envs(variables.iter().copied());
     let Ended { status, output } = run_with(&library(), &mut command);
     match status {
         Some(status) => assert!(status.success(), "{case}: {status}\n{output}"),

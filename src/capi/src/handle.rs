@@ -223,6 +223,14 @@ impl Handle {
     pub(crate) fn error_code(&self, error: &Error) -> c_int {
         match error {
             Error::Closed { .. } if self.state() == codes::EXPIRED => ZSESSIONEXPIRED,
+            Error::Invalid { why, .. } => {
+                // The code alone would not lead anybody to the variable.
+                if let Some(line) = crate::variables::with_variable_name(why) {
+                    let log = *self.log_callback.lock();
+                    log_lines::write(log, ERROR, "zookeeper", &line);
+                }
+                codes::from_error(error)
+            }
             error => codes::from_error(error),
         }
     }

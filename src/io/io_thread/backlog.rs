@@ -1,5 +1,6 @@
 //! The requests that are not sent yet: they wait for a connection, for space in the outgoing
-//! buffer, for the replies to reads, or for the end of a backoff.
+//! buffer, for the replies to reads, for the size of the session's ephemeral nodes, or for the end
+//! of a backoff.
 //!
 //! The client answers some requests itself. In a pipeline and in the C library, such an answer must
 //! not overtake earlier replies, so the request stays first in the backlog until they have arrived.
@@ -14,6 +15,7 @@ use crate::io::handoff::completion::Completion;
 use crate::io::when_disconnected::WhenDisconnected;
 use crate::logging::client_log;
 use crate::session::counters::RequestOutcome;
+use crate::session::ephemerals::Verdict;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
 
 impl IoThread {
@@ -78,7 +80,11 @@ impl IoThread {
     }
 
     pub(super) fn send_backlog(&mut self, now: Instant) {
-        while !self.backlog.is_empty() && self.can_send() {
+        self.send_backlog_while(Self::can_send, now);
+    }
+
+    fn send_backlog_while(&mut self, can_send: impl Fn(&Self) -> bool, now: Instant) {
+        while !self.backlog.is_empty() && can_send(self) {
             let Some(submit) = self.backlog.pop_front() else {
                 break;
             };
@@ -89,16 +95,14 @@ impl IoThread {
     }
 
     /// Sends the backlog even if the outgoing buffer is full, because new credentials must not
-    /// overtake earlier requests.
+    /// overtake earlier requests. They do overtake a request that waits for a reply, and those
+    /// behind it, as they do during a reconnect.
     pub(super) fn force_send_backlog(&mut self, now: Instant) {
-        if self.machine.is_serving() && !self.is_leaving() {
-            let all = std::mem::take(&mut self.backlog).into_iter();
-            self.backlog = all.filter_map(|submit| self.send(submit, now)).collect();
-        }
+        self.send_backlog_while(|io| io.machine.is_serving() && !io.is_leaving(), now);
     }
 
     /// Passes a request to the session, unless its caller has abandoned it or the client answers it
-    /// itself. Returns the request if that answer has to wait for earlier replies.
+    /// itself. Returns the request if it has to wait for a reply.
     #[must_use]
     fn send(&mut self, submit: Submit, now: Instant) -> Option<Submit> {
         let refusal = if self.is_pipeline_broken(&submit) {
@@ -108,6 +112,11 @@ impl IoThread {
         };
         if refusal.is_some() || submit.is_empty_multi() {
             return self.answer_in_order(submit, refusal);
+        }
+        match self.machine.admit(&submit.request, now) {
+            Verdict::Send => {}
+            Verdict::Measure | Verdict::Wait => return Some(submit),
+            Verdict::Refuse(failure) => return self.answer_in_order(submit, Some(failure)),
         }
         if submit.request.token.claim() {
             if let Some(pipeline) = &submit.pipeline {

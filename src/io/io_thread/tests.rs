@@ -62,6 +62,7 @@ impl Fixture {
             may_need_sasl: false,
             max_reply: 1 << 20,
             max_request: 1 << 20,
+            max_log_record: 2 << 20,
         };
         let mut setup = Setup {
             label: Arc::default(),

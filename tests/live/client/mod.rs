@@ -7,6 +7,7 @@ mod callbacks;
 mod cancels;
 mod chroots;
 mod each_step;
+mod ephemeral_limits;
 mod errors;
 #[cfg(unix)]
 mod forks;

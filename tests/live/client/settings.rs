@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::{Client, Code, CreateMode, SessionState, WatchMode, op};
+use zookeeper_blocking::{Client, Code, SessionState, WatchMode, op};
 
 use crate::fixtures::clients::await_state;
 use crate::support::log_lines::log_to;
@@ -57,29 +57,6 @@ fn lines_with(words: &'static str) -> Arc<Mutex<Vec<String>>> {
         heard.lock().expect("no panic").extend(line.contains(words).then(|| line.to_owned()));
     });
     lines
-}
-
-#[test]
-fn many_ephemeral_nodes_in_one_session_are_warned_of_once() {
-    alone(test_name!("many_ephemeral_nodes_in_one_session_are_warned_of_once"), || {
-        let warnings = lines_with("ZOOKEEPER-4306");
-        let chroot = fresh_chroot();
-        let zk = Client::builder(&chroot.connect_string()).max_request(100_000);
-        let zk = zk.connect().expect("serves");
-        let path = |n: usize| format!("/{n:0>500}");
-        let create = |n| op::Create::new(path(n)).mode(CreateMode::Ephemeral);
-        let warned = || {
-            zk.sync("/").expect("serves");
-            warnings.lock().expect("no panic").len()
-        };
-        for n in 0..300 {
-            zk.call(create(n)).expect("new");
-            zk.call(op::Delete::new(path(n))).expect("there");
-        }
-        assert_eq!(warned(), 0, "they are gone");
-        assert!(zk.write_many((0..300).map(create)).iter().all(Result::is_ok));
-        assert_eq!(warned(), 1);
-    });
 }
 
 #[test]

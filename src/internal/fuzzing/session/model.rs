@@ -244,7 +244,7 @@ impl Model {
                     assert_ne!(self.announced_state, Some(state), "announced twice");
                     self.announced_state = Some(state);
                 }
-                Effect::ManyEphemerals { .. } | Effect::LargeMergedReplies { .. } => {}
+                Effect::LargeMergedReplies { .. } => {}
             }
         }
         assert_eq!(self.announced_state, self.published_state, "published and not announced");
@@ -303,7 +303,9 @@ impl Model {
     fn check_failure(&self, failure: Failure) {
         let state = self.state();
         match failure {
-            Failure::Unimplemented => unreachable!("only the IO thread refuses so"),
+            Failure::Refused(_) | Failure::TooManyEphemerals => {
+                unreachable!("only the IO thread refuses so")
+            }
             Failure::TooLarge { .. } => assert!(state.is_connected()),
             Failure::ConnectionLoss { sent } => assert!(sent && !state.is_connected()),
             Failure::SessionExpired { sent } => assert!(sent && state == SessionState::Expired),
