@@ -25,8 +25,7 @@ fn main() -> Result<()> {
 
 fn join(servers: &str, name: &'static str) -> Result<Member> {
     println!("{name} joins");
-    // With the default of 10 s, a freeze of the leading server would stop all items.
-    let zk = Client::builder(servers).session_timeout(Duration::from_secs(20)).connect()?;
+    let zk = Client::connect(servers)?;
     let member = Member::start(&zk, "/shards", name, 0..6, move |item, hold| {
         println!("  {name} starts item {item}, with fence {}", hold.fence());
         while !hold.wait_stop(Duration::from_secs(1)) {

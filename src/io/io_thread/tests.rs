@@ -69,6 +69,7 @@ impl Fixture {
             stack_size: None,
             options,
             hosts: HostList::new(Vec::new(), false, fastrand::Rng::with_seed(1)),
+            has_default_timeout: false,
             renews_session: true,
             merge_reads: false,
             sync_heartbeats: true,

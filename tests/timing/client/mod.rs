@@ -1,6 +1,7 @@
 //! The time limits of the client, on the embedded server.
 
 mod calls;
+mod default_session;
 mod failover;
 mod late_creates;
 mod lost_answers;
