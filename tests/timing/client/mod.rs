@@ -3,6 +3,7 @@
 mod calls;
 mod default_session;
 mod failover;
+mod guaranteed_deletes;
 mod late_creates;
 mod lost_answers;
 mod reconnects;

@@ -1,0 +1,183 @@
+//! A delete that is repeated until a server replies, and that spares a newer node of the same name.
+//!
+//! No delete can name a czxid. So each delete but the first follows a read, which must show a node
+//! that already existed when the call began.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::client::call::Call;
+use crate::client::call::read::Existence;
+use crate::client::op::sealed::Encode;
+use crate::client::op::{self, Version};
+use crate::client::rules::retry::Repeat;
+use crate::client::task::background::Background;
+use crate::client::{Client, Scope};
+use crate::error::{Applied, Error, Result};
+use crate::path;
+use crate::proto::buffer::Buffer;
+use crate::proto::code::Code;
+
+impl Client {
+    /// Deletes a node, and repeats the deletion until a server replies or the client is closed. This
+    /// is Curator's `guaranteed`.
+    ///
+    /// After a lost reply, the call finds out whether the node is gone, and deletes it again if not.
+    /// If the call fails first, that continues in the background: after reconnects, and also in the
+    /// next session, unless the handle is [bound to a session](Client::session). It stops when the
+    /// process exits.
+    ///
+    /// A repeated delete, and a delete in a later session, spares a node that was created after the
+    /// call began, and the client logs that. If the call has reached no server, it spares any node
+    /// that was created since the client's last contact with one. The first delete in the call's own
+    /// session acts like a [`delete`](Self::delete) that waits longer.
+    ///
+    /// # Errors
+    /// See [`delete`](Self::delete). After [`Error::ConnectionLoss`], [`Error::Timeout`] and
+    /// [`Error::SessionExpired`] the deletion continues in the background, so [`Error::applied`]
+    /// returns [`Applied::Unknown`](crate::Applied::Unknown) even if the request was not sent. The
+    /// result of the background deletion is not reported; if a server refuses it, the client logs
+    /// that. If the reply was lost and this client may not read the node, the call can fail with
+    /// [`Code::NoAuth`], because it cannot tell whose node is there.
+    ///
+    /// # Blocking
+    /// Two round trips, and up to the call timeout.
+    #[doc(alias("guaranteed"))]
+    pub fn delete_guaranteed(&self, path: &str, version: impl Into<Version>) -> Result<()> {
+        let mut deletion = Deletion {
+            path: path.to_owned(),
+            version: version.into(),
+            known_zxid: self.shared().heard_zxid(),
+            unsent_in_epoch: Some(self.shared().epoch_and_state().0),
+        };
+        // The delete's own checks come before the read.
+        deletion.request().encode(&self.scope().options, &mut Buffer::default())?;
+        let deleted = self
+            .new_call("delete", path)
+            .run(|call| deletion.run(self, call).map_err(|error| error.with_at(call.at())));
+        deleted.map_err(|error| {
+            if !self.scope().is_retryable(&error) {
+                return error;
+            }
+            deletion.continue_in(&Background::of(self));
+            // The node will be deleted, even if this request was not sent.
+            error.mark_maybe_applied()
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Deletion {
+    path: String,
+    version: Version,
+    /// A node that was created after this transaction is newer than the call.
+    known_zxid: i64,
+    /// The epoch of the call's session, as long as no delete may have been applied.
+    unsent_in_epoch: Option<u64>,
+}
+
+impl Deletion {
+    fn request(&self) -> op::Delete<'static> {
+        op::Delete::new(self.path.clone()).version(self.version)
+    }
+
+    fn parent(&self) -> &str {
+        path::parent(&self.path).unwrap_or("/")
+    }
+
+    /// Whether the node is as old as the call, and logs it if not. `created_by` is the node's czxid.
+    /// An unreadable node shows none, but it is not newer than its parent's pzxid.
+    fn may_delete(&self, created_by: Option<i64>, background: &Background) -> bool {
+        let is_old = created_by.is_some_and(|zxid| zxid <= self.known_zxid);
+        if !is_old {
+            let path = &self.path;
+            background.warn(format!(
+                "delete {path}: the node stays, because it may be newer than the call"
+            ));
+        }
+        is_old
+    }
+
+    /// Settles a lost reply within the call. In the background, the program's next create could
+    /// overtake the check, get `NodeExists`, and then lose the node.
+    fn run(&mut self, client: &Client, call: &Call<'_>) -> Result<()> {
+        loop {
+            match self.attempt(client, call) {
+                Err(Error::ConnectionLoss { sent: true, .. }) => {}
+                settled => return settled,
+            }
+        }
+    }
+
+    fn attempt(&mut self, client: &Client, call: &Call<'_>) -> Result<()> {
+        let found = call.read_after_sync(client, || call.exists(client, &self.path))?;
+        let is_first = self.unsent_in_epoch == Some(client.shared().epoch_and_state().0);
+        if is_first {
+            self.known_zxid = client.last_zxid();
+        } else {
+            let created_by = match found {
+                Existence::Absent => return Ok(()),
+                Existence::Present(stat) => Some(stat.czxid),
+                Existence::Hidden => call.exists(client, self.parent())?.stat().map(|it| it.pzxid),
+            };
+            if !self.may_delete(created_by, &Background::of(client)) {
+                // Only a czxid proves that the call's own node is gone.
+                let refusal = Error::Refused { code: Code::NoAuth, at: call.at() };
+                return if found == Existence::Hidden { Err(refusal) } else { Ok(()) };
+            }
+        }
+        match call.write(client, self.request(), Repeat::IfNotApplied) {
+            Err(error) if error.applied() == Applied::Unknown => {
+                self.unsent_in_epoch = None;
+                Err(error)
+            }
+            Err(error) if error.is_no_node() && !is_first => Ok(()),
+            deleted => deleted,
+        }
+    }
+
+    /// Unlike a clean-up, this ends at a refusal. A first delete is sent without a check, so that
+    /// later requests do not overtake it.
+    fn continue_in(self, background: &Background) {
+        match self.unsent_in_epoch {
+            Some(epoch) => self.delete_in_session(background, epoch),
+            None => self.delete_after_check(background),
+        }
+    }
+
+    fn delete_in_session(self, background: &Background, epoch: u64) {
+        let mut scope = Scope::clone(background.scope());
+        scope.pinned_epoch.get_or_insert(epoch);
+        let request = self.request();
+        let unbound = background.clone();
+        let then = move |_: &Background, deleted: Result<()>| match deleted {
+            Err(error) if unbound.scope().is_retryable(&error) => self.delete_after_check(&unbound),
+            deleted => unbound.warn_of_refusal(deleted),
+        };
+        Background::of_scope(Arc::new(scope)).send(
+            request,
+            Repeat::IfNotApplied,
+            Duration::ZERO,
+            then,
+        );
+    }
+
+    fn delete_after_check(self, background: &Background) {
+        background.exists(self.path.clone(), move |background, found| match found {
+            Ok(Existence::Present(stat)) => self.delete_if_old(background, Some(stat.czxid)),
+            Ok(Existence::Hidden) => {
+                background.exists(self.parent().to_owned(), |background, parent| {
+                    let pzxid = parent.ok().and_then(Existence::stat).map(|stat| stat.pzxid);
+                    self.delete_if_old(background, pzxid);
+                });
+            }
+            found => background.warn_of_refusal(found),
+        });
+    }
+
+    fn delete_if_old(self, background: &Background, created_by: Option<i64>) {
+        if self.may_delete(created_by, background) {
+            self.delete_in_session(background, background.scope().shared.epoch_and_state().0);
+        }
+    }
+}
