@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 
-/// The path that this crate's client uses for its heartbeats and connection probes.
+/// The path that this crate's client uses for its heartbeats and connection probes, and for the
+/// transaction with which it catches up.
 pub(super) const HEARTBEAT_PATH: &str = "/zookeeper";
 
 /// A direction in which data flows on a connection.
@@ -270,6 +271,9 @@ impl Faults {
         let Some((request, parts)) = operations.split_first() else { return Vec::new() };
         match OpCode::from_raw(request.0) {
             Some(OpCode::Sync) if request.1 == HEARTBEAT_PATH => Vec::new(),
+            Some(OpCode::Multi) if matches!(parts, [(op, path)] if *op == OpCode::Check.raw() && path == HEARTBEAT_PATH) => {
+                Vec::new()
+            }
             Some(OpCode::MultiRead) if matches!(parts, [(_, path)] if path == HEARTBEAT_PATH) => {
                 Vec::new()
             }

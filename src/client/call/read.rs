@@ -2,8 +2,8 @@
 //!
 //! A server may lag behind the leader, and not have a node that another client has just created. So
 //! a recipe's read reports a missing node only if the call has sent a `sync` or a write before.
-//! Otherwise it sends a `sync` and reads again. On the leader, a `sync` can still [miss the latest
-//! write](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
+//! Otherwise it sends a `sync` and reads again. The leading server answers a `sync` without
+//! catching up, so a decision that must not miss any write uses [`Call::read_after_catch_up`].
 //!
 //! Since ZooKeeper 3.8.4 and 3.9.2, `exists` needs the permission READ. `NoAuth` implies that the
 //! node exists, so [`Call::exists`] returns [`Existence::Hidden`].
@@ -11,9 +11,11 @@
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::call::pending::Pending;
-use crate::client::op::{self, Operation};
+use crate::client::chroot::Chroot;
+use crate::client::op::{self, Operation, Version};
 use crate::client::rules::reread::{must_confirm_absence, tolerate_refused_sync};
 use crate::client::rules::retry::Repeat;
+use crate::client::transaction::Transaction;
 use crate::client::watch::queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
 use crate::error::{Error, Result};
@@ -180,15 +182,56 @@ impl Call<'_> {
     pub(crate) fn read_after_sync<T>(
         &self,
         client: &Client,
+        read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
+        self.read_after(client, "/", false, read)
+    }
+
+    /// Like [`read_after_sync`](Self::read_after_sync), but `read` sees every completed write, also
+    /// on the leading server and on a former one. This adds a record to each server's log, so no
+    /// loop that polls may use it.
+    pub(crate) fn read_after_catch_up<T>(
+        &self,
+        client: &Client,
+        read: impl FnMut() -> Result<T>,
+    ) -> Result<T> {
+        self.read_after(client, "/", true, read)
+    }
+
+    /// Waits until the server has applied every completed write; see [`Client::sync`].
+    pub(crate) fn catch_up(&self, client: &Client, path: &str) -> Result<()> {
+        self.read_after(client, path, true, || Ok(()))
+    }
+
+    /// Sends a `sync` of `path`, and then calls `read`. With `catches_up`, a transaction that only
+    /// checks comes first. It passes the quorum like a write, even if its check fails.
+    fn read_after<T>(
+        &self,
+        client: &Client,
+        path: &str,
+        catches_up: bool,
         mut read: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         self.repeat(client, Repeat::Read, |client| {
             let (epoch, _) = client.shared().epoch_and_state();
-            // The server handles requests in order, so `read` need not wait for the reply to the
-            // `sync`.
-            let synced = self.submit_auxiliary(client, op::Sync::new("/"))?;
+            let mut checked = None;
+            // Keeper passes each `sync` through its log anyway.
+            if catches_up && !client.is_keeper() {
+                let root = client.scoped(|scope| scope.options.chroot = Chroot::new(""));
+                let check = Transaction::new().check("/zookeeper", Version::Any);
+                checked = Some(self.submit_auxiliary(&root, check)?);
+            }
+            // The server handles requests in order, so `read` need not wait for these replies.
+            let synced = self.submit_auxiliary(client, op::Sync::new(path))?;
             let found = read();
             self.wait(synced)?;
+            if let Some(Err(error)) = checked.map(|checked| self.wait(checked)) {
+                match error.code() {
+                    Some(Code::NoAuth | Code::NoNode) => {}
+                    Some(code) => return Err(Error::Refused { code, at: self.at() }),
+                    None => return Err(error.with_at(self.at())),
+                }
+            }
             // If the session has changed, the read may have been repeated on a server that never
             // got the `sync`.
             if client.scope.pinned_epoch.is_none() && client.shared().epoch_and_state().0 != epoch {

@@ -27,8 +27,9 @@ pub use crate::proto::reply::AuthInfo;
 /// can still reply.
 ///
 /// If the client's server is the leader itself, it replies without waiting. The next read can then
-/// miss a write that a follower has just confirmed; see [the
-/// guide](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
+/// miss a write that a follower has just confirmed.
+///
+/// [`Client::sync`](crate::Client::sync) has neither limit, but adds a record to the servers' logs.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {

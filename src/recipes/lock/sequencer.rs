@@ -54,10 +54,6 @@ use crate::recipes::common::target::Target;
 /// # What it does not promise
 /// * That the lock is still held after `check` has returned true: it may be lost while the reply is
 ///   on its way.
-/// * That `check` is up to date if its server is a [former
-///   leader](crate::guide::ensemble_limits#a-leading-server-that-is-cut-off), or if it is the
-///   leader and the holder has [just changed](crate::guide::ensemble_limits#a-sync-on-the-leading-server).
-///   `transaction` is safe even then.
 /// * That `check` or `transaction` detects a second holder below a [re-created
 ///   parent](crate::guide::ensemble_limits#a-parent-that-is-created-again). Comparing fences does.
 /// * To be a secret. Any client that can list the lock's nodes can create a sequencer. A sequencer
@@ -99,8 +95,8 @@ impl Sequencer {
         path::parent(&self.path).unwrap_or("/")
     }
 
-    /// Asks the servers whether the lock is still held. One round trip. In rare cases the answer is
-    /// [out of date](Self#what-it-does-not-promise).
+    /// Asks the servers whether the lock is still held. It takes one round trip, and costs the
+    /// servers what [`Client::sync`] does.
     ///
     /// # Errors
     /// * [`Error::Invalid`] if the node is outside the chroot of `client`.
@@ -115,7 +111,7 @@ impl Sequencer {
         target.run(target.deadline(), "check", |call| {
             let exists = || call.exists(client, &target.path);
             // A server that lags behind could still show the node of a former holder.
-            let found = call.read_after_sync(&target.client, exists)?;
+            let found = call.read_after_catch_up(&target.client, exists)?;
             // If the node is unreadable, its existence is proof enough, because its name is unique.
             let is_held = found.may_have_czxid(self.czxid);
             if !is_held {

@@ -1,6 +1,7 @@
 //! Where the items of a queue are stored, and the state that a handle shares with its clones.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
@@ -27,6 +28,8 @@ pub(crate) struct ItemStore {
     pub(crate) producers: Arc<Race>,
     /// The puts of single items that wait for room below this handle's limit.
     pub(crate) room_waiters: Arc<LocalQueue>,
+    /// Whether the last poll of this handle has found no item.
+    pub(crate) was_empty: Arc<AtomicBool>,
 }
 
 impl ItemStore {
@@ -40,7 +43,24 @@ impl ItemStore {
             consumers: Arc::default(),
             producers: Arc::default(),
             room_waiters: Arc::default(),
+            was_empty: Arc::default(),
         }
+    }
+
+    /// Calls `take`, which does not wait for items. Only the first empty result in a row is confirmed
+    /// by a transaction, so that an idle poller writes nothing to the servers' logs.
+    pub(crate) fn poll<T>(
+        &self,
+        call: &Call<'_>,
+        take: impl Fn(&Call<'_>) -> Result<Vec<T>>,
+    ) -> Result<Vec<T>> {
+        let mut items = take(call)?;
+        if items.is_empty() && !self.was_empty.load(Ordering::Relaxed) {
+            call.catch_up(&self.target.client, "/")?;
+            items = take(call)?;
+        }
+        self.was_empty.store(items.is_empty(), Ordering::Relaxed);
+        Ok(items)
     }
 
     pub(crate) fn set_max_items(&mut self, max: usize) {

@@ -1,6 +1,7 @@
 //! The time limits of the client, on the embedded server.
 
 mod calls;
+mod catching_up;
 mod default_session;
 mod failover;
 mod guaranteed_deletes;

@@ -56,7 +56,7 @@ impl ItemStore {
     /// Takes up to `max` items that are ready now.
     pub(crate) fn try_take(&self, op: &'static str, max: usize) -> Result<Vec<Item>> {
         let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Return, None, call);
-        self.target.run(self.target.deadline(), (op, "an item"), take)
+        self.target.run(self.target.deadline(), (op, "an item"), |call| self.poll(call, take))
     }
 
     /// Takes up to `max` items, within a running call.

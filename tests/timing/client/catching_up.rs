@@ -1,0 +1,75 @@
+//! Calls that must see every completed write, and polls that must write nothing to the log.
+
+use zookeeper_blocking::recipes::{Barrier, Lock, LockingQueue, Queue};
+use zookeeper_blocking::{Acl, Client, Permissions, Result, Version, op};
+
+use super::{SECOND, builder_at, servers};
+use crate::in_virtual_time;
+
+/// Like the leading server, a former one answers `op::Sync` by itself. So each of these calls must
+/// fail there, instead of giving the answer from before the write.
+#[test]
+fn server_that_answers_a_sync_by_itself_gives_no_old_answer() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(servers().members(3).sync_limit(100));
+        let former = servers.leader().unwrap();
+        let next = servers.members().iter().find(|it| it.id() != former.id()).unwrap();
+        let calls: [fn(&Client) -> Result<()>; 7] = [
+            |zk| zk.sync("/"),
+            |zk| Barrier::new(zk, "/gate")?.wait(),
+            |zk| Barrier::new(zk, "/gate")?.try_wait().map(drop),
+            |zk| Barrier::new(zk, "/gate")?.remove().map(drop),
+            |zk| Queue::new(zk, "/queue")?.try_take().map(drop),
+            |zk| Queue::new(zk, "/queue")?.try_take_many(2).map(drop),
+            |zk| LockingQueue::new(zk, "/jobs")?.try_get().map(drop),
+        ];
+        let connect =
+            || builder_at(&former.connect_string()).call_timeout(SECOND).connect().unwrap();
+        let readers = calls.map(|_| connect());
+        let checker = connect();
+        ["/queue", "/jobs/entries", "/jobs/taken"]
+            .iter()
+            .for_each(|it| checker.ensure_path(it).unwrap());
+        let guard = Lock::new(&checker, "/lock").unwrap().acquire().unwrap();
+        former.isolate().unwrap();
+        next.elect().unwrap();
+
+        for (index, (call, zk)) in calls.iter().zip(&readers).enumerate() {
+            zk.call(op::Sync::new("/")).expect("the former leader answers");
+            assert!(call(zk).is_err(), "call {index}");
+        }
+        guard.sequencer().check(&checker).unwrap_err();
+    });
+}
+
+#[test]
+fn idle_polls_write_nothing_to_the_log() {
+    in_virtual_time(|sim| {
+        let zk = sim.ensemble(servers()).client().unwrap();
+        let queue = Queue::new(&zk, "/queue").unwrap();
+        let jobs = LockingQueue::new(&zk, "/jobs").unwrap();
+        let gate = Barrier::new(&zk, "/gate").unwrap();
+        gate.create().unwrap();
+        let poll = || {
+            assert!(queue.try_take().unwrap().is_none() && jobs.try_get().unwrap().is_none());
+            assert!(!gate.try_wait().unwrap());
+            zk.call(op::Sync::new("/")).unwrap();
+        };
+        poll();
+        let before = zk.last_zxid();
+        (0..20).for_each(|_| poll());
+        assert_eq!(zk.last_zxid(), before);
+    });
+}
+
+#[test]
+fn sync_needs_no_permission_and_no_chroot() {
+    in_virtual_time(|sim| {
+        let server = sim.ensemble(servers());
+        let zk = builder_at(&format!("{}/missing", server.connect_string()));
+        let zk = zk.forbid_writes(true).connect().unwrap();
+        let private = Acl::digest("other", "secret", Permissions::ALL);
+        server.client().unwrap().set_acl("/zookeeper", [private], Version::Any).unwrap();
+        zk.sync("/a").unwrap();
+    });
+}
