@@ -4,8 +4,12 @@
 //! T is the negotiated session timeout. A heartbeat is sent every T/8: the
 //! [margin](crate::io::session_lease::margin) of the lease depends on that interval. Other requests
 //! do not replace the heartbeat, because ClickHouse Keeper does not renew a session for reads. The
-//! connection counts as dead after 2T/3 without a received byte, busy or idle. The last third is
+//! connection counts as dead after 2T/3 without a byte of a reply, busy or idle. The last third is
 //! left to reach another server before the session expires.
+//!
+//! An event does not show that the server hears the client. But replies can wait behind a burst of
+//! events, so each 64 KiB of them count like a reply. They do not count for a holder's move, because
+//! no event saves its guards.
 //!
 //! Guards are lost before the session expires. So their holder leaves a silent server T/5 before
 //! the lease ends, provided that the server has owed a reply for 17T/40. For an idle holder, both
@@ -29,7 +33,12 @@ pub(crate) struct Heartbeat {
     max_time_without_progress: Duration,
     time_for_move: Duration,
     min_silence_before_move: Duration,
-    last_read: Instant,
+    last_reply: Instant,
+    /// When a reply or a burst of events was last completed, and the bytes of events since then.
+    last_reply_or_burst: Instant,
+    event_bytes: usize,
+    /// When bytes of the incomplete frame last arrived. That frame may be a reply.
+    partial_frame_read_at: Option<Instant>,
     next_ping: Instant,
     /// The delay before the next heartbeat, if the server throttles a heartbeat now.
     retry_delay: Duration,
@@ -53,7 +62,10 @@ impl Heartbeat {
             max_time_without_progress: timeout * 2,
             time_for_move: timeout / 5,
             min_silence_before_move: timeout * 17 / 40,
-            last_read: now,
+            last_reply: now,
+            last_reply_or_burst: now,
+            event_bytes: 0,
+            partial_frame_read_at: None,
             next_ping: now + ping_interval,
             retry_delay: Duration::ZERO,
             last_progress: now,
@@ -62,20 +74,40 @@ impl Heartbeat {
         }
     }
 
-    /// Notes received bytes. Any byte counts: a large reply that arrives slowly must not end its
-    /// own connection.
+    /// Notes received bytes. Any byte counts until its frame is complete: a large reply that arrives
+    /// slowly must not end its own connection.
     pub(crate) fn on_bytes_received(&mut self, n: usize, now: Instant) {
-        self.last_read = now;
+        self.partial_frame_read_at = Some(now);
         self.partial_frame_bytes = self.partial_frame_bytes.saturating_add(n);
         if self.partial_frame_bytes >= MIN_PROGRESS_BYTES {
-            self.on_frame(now);
+            self.on_progress(now);
         }
     }
 
-    /// Notes that a whole frame has arrived. If no frame completes for a long time, the received
-    /// bytes no longer count as a sign of life: after a corrupted length, everything would be part
-    /// of one endless frame, including the replies to pings.
-    pub(crate) fn on_frame(&mut self, now: Instant) {
+    /// Notes a whole frame that is no event.
+    pub(crate) fn on_reply(&mut self, now: Instant) {
+        self.last_reply = now;
+        self.last_reply_or_burst = now;
+        self.event_bytes = 0;
+        self.partial_frame_read_at = None;
+        self.on_progress(now);
+    }
+
+    /// Notes an event of `len` bytes.
+    pub(crate) fn on_event(&mut self, len: usize, now: Instant) {
+        self.event_bytes = self.event_bytes.saturating_add(len);
+        if self.event_bytes >= MIN_PROGRESS_BYTES {
+            self.last_reply_or_burst = now;
+            self.event_bytes = 0;
+        }
+        self.partial_frame_read_at = None;
+        self.on_progress(now);
+    }
+
+    /// If no frame completes for a long time, the received bytes no longer count as a sign of life:
+    /// after a corrupted length, everything would be part of one endless frame, including the
+    /// replies to pings.
+    fn on_progress(&mut self, now: Instant) {
         self.last_progress = now;
         self.partial_frame_bytes = 0;
     }
@@ -122,7 +154,7 @@ impl Heartbeat {
         self.dead_at().min(self.next_ping)
     }
 
-    /// Returns when a holder leaves the server, unless bytes arrive first. `oldest_request` is the
+    /// Returns when a holder leaves the server, unless a reply arrives first. `oldest_request` is the
     /// send time of the oldest request in flight.
     pub(crate) fn early_move_time(
         &self,
@@ -130,14 +162,16 @@ impl Heartbeat {
         guards_lost_at: Instant,
     ) -> Option<Instant> {
         let oldest_ping = self.unanswered_pings.front().copied();
-        let silent_since = oldest_request.into_iter().chain(oldest_ping).min()?.max(self.last_read);
+        let owed_since = oldest_request.into_iter().chain(oldest_ping).min()?;
+        let silent_since = owed_since.max(self.partial_frame_read_at.unwrap_or(self.last_reply));
         let at = (silent_since + self.min_silence_before_move)
             .max(guards_lost_at.checked_sub(self.time_for_move)?);
         if at < guards_lost_at { Some(at) } else { None }
     }
 
     fn dead_at(&self) -> Instant {
-        (self.last_read + self.max_silence).min(self.last_progress + self.max_time_without_progress)
+        let last_read = self.partial_frame_read_at.unwrap_or(self.last_reply_or_burst);
+        (last_read + self.max_silence).min(self.last_progress + self.max_time_without_progress)
     }
 }
 
@@ -193,6 +227,19 @@ mod tests {
     }
 
     #[test]
+    fn only_a_burst_of_events_delays_the_end_and_nothing_delays_a_holders_move() {
+        let start = Instant::now();
+        for (len, dead_at) in [(100, 2_000), (MIN_PROGRESS_BYTES, 3_500)] {
+            let mut heartbeat = Heartbeat::new(T, start);
+            heartbeat.on_ping_sent(start);
+            heartbeat.on_bytes_received(len, start + ms(1_500));
+            heartbeat.on_event(len, start + ms(1_500));
+            assert_eq!(heartbeat.dead_at(), start + ms(dead_at));
+            assert_eq!(heartbeat.early_move_time(None, start + ms(2_250)), Some(start + ms(1_650)));
+        }
+    }
+
+    #[test]
     fn endless_frame_does_not_keep_the_connection_alive() {
         let start = Instant::now();
         for (step, dies_at) in [(20, Some(6_000)), (16 * 1024, None)] {
@@ -213,7 +260,7 @@ mod tests {
         let start = Instant::now();
         let mut heartbeat = Heartbeat::new(T, start);
         heartbeat.on_bytes_received(MIN_PROGRESS_BYTES - 1, start);
-        heartbeat.on_frame(start);
+        heartbeat.on_reply(start);
         for at in (0..6_000).step_by(500) {
             assert!(!heartbeat.is_dead(start + ms(at)));
             heartbeat.on_bytes_received(1, start + ms(at));
@@ -247,7 +294,7 @@ mod tests {
         for n in 1..10 {
             let now = start + ms(375 * n);
             heartbeat.on_bytes_received(1, now);
-            heartbeat.on_frame(now);
+            heartbeat.on_reply(now);
             assert_eq!(heartbeat.deadline(), now);
             assert!(heartbeat.is_ping_due(now), "{n}");
             heartbeat.on_ping_sent(now);

@@ -277,3 +277,35 @@ fn connect_to_a_silent_server_ends_at_its_limit() {
         assert!(matches!(error, Error::Connect { .. }), "{error}");
     });
 }
+
+#[test]
+fn client_that_gets_events_leaves_a_server_that_does_not_hear_it() {
+    use zookeeper_blocking::recipes::Lock;
+    use zookeeper_blocking::testing::Direction;
+    use zookeeper_blocking::{WatchMode, op};
+
+    for (events, holds_lock) in [(1, false), (1, true), (400, true)] {
+        in_virtual_time(|sim| {
+            let server = sim.ensemble(super::servers());
+            let proxies = [(); 2].map(|()| server.proxy().unwrap());
+            let hosts = proxies.each_ref().map(|proxy| proxy.connect_string()).join(",");
+            let zk = super::builder_at(&hosts).connect().unwrap();
+            let writer = server.client().unwrap();
+            let busy = format!("/{}", "a".repeat(200));
+            writer.ensure_path(&busy).unwrap();
+            let _watch = zk.add_watch(&busy, WatchMode::Recursive).unwrap();
+            let lock = Lock::new(&zk, "/lock").unwrap();
+            let guard = if holds_lock { Some(lock.acquire().unwrap()) } else { None };
+            let session = zk.session_id();
+
+            proxies[0].hold(Direction::ToServer);
+            for _ in 0..20 {
+                let writes = writer.write_many((0..events).map(|_| op::SetData::new(&*busy, "")));
+                assert!(writes.iter().all(Result::is_ok));
+                std::thread::sleep(2 * super::SECOND);
+            }
+            assert!(server.sessions().iter().any(|it| it.id == session));
+            assert!(guard.iter().all(|guard| guard.is_held()));
+        });
+    }
+}
