@@ -22,8 +22,7 @@ pub struct WatchedEvent {
     /// made while the client was disconnected, and with servers before 3.9, which do not report it.
     ///
     /// After a reconnect, the session continues only on a server that has applied this transaction.
-    /// Without a zxid, a read can then show a [state from before the
-    /// event](crate::guide::ensemble_limits#reads-after-an-event).
+    /// Without a zxid, the next server catches up by a `sync` before it answers a read.
     pub zxid: Option<i64>,
     /// Identifies the event within this client. All watches that report the same event have the
     /// same id, so a program with several watches on a node can recognise duplicates. The id is 0

@@ -1,9 +1,10 @@
 //! Calls that must see every completed write, and polls that must write nothing to the log.
 
 use zookeeper_blocking::recipes::{Barrier, Lock, LockingQueue, Queue};
-use zookeeper_blocking::{Acl, Client, Permissions, Result, Version, op};
+use zookeeper_blocking::testing::{Lag, Release};
+use zookeeper_blocking::{Acl, Client, Permissions, Result, SessionState, Version, op};
 
-use super::{SECOND, builder_at, servers};
+use super::{SECOND, await_state, builder_at, servers};
 use crate::in_virtual_time;
 
 /// Like the leading server, a former one answers `op::Sync` by itself. So each of these calls must
@@ -72,4 +73,41 @@ fn sync_needs_no_permission_and_no_chroot() {
         server.client().unwrap().set_acl("/zookeeper", [private], Version::Any).unwrap();
         zk.sync("/a").unwrap();
     });
+}
+
+#[test]
+fn attached_client_reads_what_the_former_one_has_written() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(servers().members(3));
+        let leader = servers.leader().unwrap();
+        let slow = servers.members().iter().find(|it| it.id() != leader.id()).unwrap();
+        let first = builder_at(&leader.connect_string()).connect().unwrap();
+        slow.lag(Lag::UntilNeeded).unwrap();
+        first.set_data("/", "new", Version::Any).unwrap();
+        let second = builder_at(&slow.connect_string()).attach(first.detach().unwrap());
+        assert_eq!(second.connect().unwrap().get_data("/").unwrap().0, b"new");
+    });
+}
+
+#[test]
+fn next_server_shows_the_change_that_an_event_has_reported() {
+    for release in [Release::V3_8_0, Release::V3_9] {
+        in_virtual_time(|sim| {
+            let servers = sim.ensemble(servers().members(3).release(release));
+            let leader = servers.leader().unwrap();
+            let mut order: Vec<_> = servers.members().iter().collect();
+            order.sort_by_key(|member| member.id() == leader.id());
+            let hosts: Vec<_> = order.iter().map(|member| member.connect_string()).collect();
+            let writer = builder_at(&leader.connect_string()).connect().unwrap();
+            let reader = builder_at(&hosts.join(",")).connect().unwrap();
+            let states = reader.subscribe().unwrap();
+            let (_, _, watch) = reader.watch_data("/").unwrap();
+            order[1].lag(Lag::UntilNeeded).unwrap();
+            writer.set_data("/", "new", Version::Any).unwrap();
+            watch.recv_timeout(SECOND).unwrap();
+            order[0].stop().unwrap();
+            await_state(&states, SessionState::Connected);
+            assert_eq!(reader.get_data("/").unwrap().0, b"new");
+        });
+    }
 }
