@@ -4,11 +4,13 @@
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
 use crate::client::log_record;
+use crate::error::{Error, Result};
+use crate::proto::acl::Acl;
 use crate::secret::Secret;
 
 /// The identities of a client, shared by all its handles. Prints no secrets.
@@ -21,6 +23,8 @@ struct SharedIdentities {
     /// A hash of each identity that `acl_len` counts. Two passwords of one user are two identities.
     counted: Mutex<Vec<u64>>,
     acl_len: AtomicUsize,
+    /// Whether a `digest` credential has no colon. The servers take all of it as the user name.
+    has_secret_as_name: AtomicBool,
 }
 
 impl Identities {
@@ -41,6 +45,9 @@ impl Identities {
             (other, _) => other.to_owned(),
         });
         if scheme == "digest" {
+            if user.is_none() && !credential.is_empty() {
+                self.0.has_secret_as_name.store(true, Ordering::Relaxed);
+            }
             self.count(scheme, credential, user.unwrap_or(credential).len() + DIGEST_SUFFIX_LEN);
         }
     }
@@ -56,6 +63,19 @@ impl Identities {
             counted.push(hash);
             self.0.acl_len.fetch_add(log_record::entry_len(scheme, id_len), Ordering::Relaxed);
         }
+    }
+
+    /// Fails if the servers would write a whole credential into this ACL. The login itself stays
+    /// allowed, because nothing else opens the nodes that already have such an entry.
+    #[inline]
+    pub(crate) fn check_acl(&self, acl: &[Acl], op: &'static str, path: &str) -> Result<()> {
+        let has_secret_as_name = self.0.has_secret_as_name.load(Ordering::Relaxed);
+        if has_secret_as_name && acl.iter().any(|entry| entry.scheme == "auth") {
+            let why = "a `digest` credential of this client has no colon, so the servers would \
+                       write all of it into the ACL; log in with USER:PASSWORD";
+            return Err(Error::invalid(op, path, why));
+        }
+        Ok(())
     }
 
     /// Returns the least length of the entries with which a server replaces an `auth` entry.

@@ -38,3 +38,9 @@ fn transaction_whose_record_would_be_too_long_is_refused() {
     let said = case(PROGRAM, "long_record_is_refused", &server.connect_string(), "");
     assert!(said.contains("ZOO_JUTE_MAXBUFFER"), "{said}");
 }
+
+#[test]
+fn credential_without_a_colon_reaches_no_acl() {
+    let server = Server::start();
+    case(PROGRAM, "credential_without_a_colon_reaches_no_acl", &server.connect_string(), "");
+}

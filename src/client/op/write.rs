@@ -226,6 +226,7 @@ impl Encode for SetAcl<'_> {
             let why = "the ACL is empty, so nobody could access the node";
             return Err(Error::invalid("set_acl", &self.path, why));
         }
+        options.identities.check_acl(&self.acl, "set_acl", &self.path)?;
         let version = self.version.to_wire("set_acl", &self.path)?;
         let len = 12 + path.len() + 64 * self.acl.len();
         let encoded = Encoded::new(out, OpCode::SetAcl, len, |out| {

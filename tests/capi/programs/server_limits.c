@@ -34,6 +34,15 @@ static void long_record_is_refused(void) {
     check_rc(zookeeper_close(zh), ZOK, "close");
 }
 
+static void credential_without_a_colon_reaches_no_acl(void) {
+    zhandle_t *zh = open_handle();
+    check_rc(zoo_add_auth(zh, "digest", "token", 5, NULL, NULL), ZOK, "add_auth");
+    check_rc(zoo_create(zh, "/a", "", 0, &ZOO_CREATOR_ALL_ACL, 0, NULL, 0), ZBADARGUMENTS, "private");
+    check_rc(zoo_create(zh, "/a", "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0), ZOK, "open");
+    check_rc(zoo_set_acl(zh, "/a", -1, &ZOO_CREATOR_ALL_ACL), ZBADARGUMENTS, "set_acl");
+    check_rc(zookeeper_close(zh), ZOK, "close");
+}
+
 static void gets_no_handle(void) {
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
     check(!zookeeper_init(host, on_session, 10000, NULL, NULL, 0), "a handle");
@@ -43,6 +52,7 @@ static void gets_no_handle(void) {
 static const struct named cases[] = {
     CASE(creates_ephemerals),
     CASE(long_record_is_refused),
+    CASE(credential_without_a_colon_reaches_no_acl),
     CASE(gets_no_handle),
     {0},
 };

@@ -565,3 +565,32 @@ fn opcodes_of(source: &str) -> Vec<(String, i32)> {
         })
         .collect()
 }
+
+#[test]
+fn digest_without_a_colon_opens_its_nodes_but_reaches_no_new_acl() {
+    let chroot = fresh_chroot();
+    let builder = || Client::builder(&chroot.connect_string());
+    let stored: Acl = "digest:madeUpToken:FpoirSWEwVfQTW5xuzHc+UwnyL0=:cdrwa".parse().unwrap();
+    let owner = builder().auth("digest", "ann:secret").connect().unwrap();
+    owner.call(op::Create::new("/old").data("stored").acl([stored])).unwrap();
+    let private = || op::Create::new("/new").acl([Acl::read_open(), Acl::creator_all()]);
+
+    let added_later = builder().connect().unwrap();
+    added_later.add_auth("digest", "madeUpToken").unwrap();
+    for zk in [builder().auth("digest", "madeUpToken").connect().unwrap(), added_later] {
+        assert_eq!(zk.get_data("/old").unwrap().0, b"stored");
+        for refused in [
+            zk.call(private()).map(drop),
+            zk.transaction().op(private()).commit().map(drop),
+            zk.with_default_acl([Acl::creator_all()]).ensure_path("/new"),
+            zk.set_acl("/old", [Acl::creator_all()], Version::Any).map(drop),
+        ] {
+            let error = refused.unwrap_err().to_string();
+            assert!(error.contains("has no colon") && !error.contains("madeUp"), "{error}");
+        }
+    }
+    let zk = builder().auth("digest", "madeUpToken").connect().unwrap();
+    zk.set_acl("/old", [Acl::digest("ann", "secret", Permissions::ALL)], Version::Any).unwrap();
+    assert_eq!(owner.get_data("/old").unwrap().0, b"stored");
+    owner.call(private()).unwrap();
+}
