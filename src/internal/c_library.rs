@@ -30,6 +30,14 @@ pub fn with_server_max_buffer(mut builder: ClientBuilder, bytes: usize) -> Clien
     builder.max_request(i32::MAX as usize)
 }
 
+/// Also accepts a certificate that has the server's name only as its common name, as those of
+/// Apache's `gencerts.sh` do.
+#[cfg(feature = "tls-no-provider")]
+pub fn with_common_names(mut tls: crate::Tls) -> crate::Tls {
+    tls.takes_common_name = true;
+    tls
+}
+
 /// Removes the watch of `watcher` from the client, and the watches that its open reads would set.
 /// Sends no request, and does not wait.
 pub fn remove_watcher(client: &Client, watcher: Arc<SharedWatcher>) {

@@ -86,9 +86,24 @@ fn log_says_what_to_do_about_a_server_certificate_of_version_1() {
 }
 
 #[test]
-fn certificate_for_another_name_is_accepted_as_apache_does() {
-    let server = Options::new().tls().identity(&certificates().server_wrong_name);
-    connects(&server, &files(&certificates().ca, None));
+fn certificate_for_another_name_is_refused_unless_the_variable_allows_it() {
+    let server = Server::with(&Options::new().tls().identity(&certificates().server_wrong_name));
+    let at = server.connect_string();
+    let files = files(&certificates().ca, None);
+    let said = programs::case("tls", "never_connects", &at, &files);
+    let first_line = said.lines().next().unwrap_or_default();
+    assert!(first_line.contains("is only valid for"), "{said}");
+    assert!(first_line.contains("set ZOO_VERIFY_HOSTNAME=0"), "{said}");
+    programs::case_with(&[("ZOO_VERIFY_HOSTNAME", "0")], "tls", "connects", &at, &files);
+}
+
+#[test]
+fn certificate_with_only_a_common_name_is_accepted_for_that_name() {
+    let server = Server::with(&Options::new().tls().identity(&certificates().server_common_name));
+    let files = files(&certificates().ca, None);
+    programs::case("tls", "connects", &format!("localhost:{}", server.port()), &files);
+    let said = programs::case("tls", "never_connects", &server.connect_string(), &files);
+    assert!(said.contains("localhost") && said.contains("ZOO_VERIFY_HOSTNAME"), "{said}");
 }
 
 #[test]

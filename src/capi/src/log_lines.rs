@@ -67,6 +67,7 @@ impl log::Log for Logger {
                 .and_then(handle_id_from_thread_name)
                 .and_then(self.log_callback_of_handle);
             let text = record.args().to_string();
+            let text = crate::variables::with_variable_name(&text).unwrap_or(text);
             let was_logging = IS_CLIENT_LOGGING.replace(true);
             write(callback, c_log_level(record.metadata()), "zookeeper", &text);
             IS_CLIENT_LOGGING.set(was_logging);

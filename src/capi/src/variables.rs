@@ -7,6 +7,11 @@ pub(crate) fn merges_reads() -> bool {
     env::var_os("ZOO_MERGE_READS").is_none_or(|value| value != "0")
 }
 
+/// Whether a server's certificate must have the name by which the program connects.
+pub(crate) fn verifies_host_names() -> bool {
+    env::var_os("ZOO_VERIFY_HOSTNAME").is_none_or(|value| value != "0")
+}
+
 /// Returns the servers' `jute.maxbuffer`, or 0 if the variable is missing or empty.
 pub(crate) fn server_max_buffer() -> Result<usize, String> {
     let value = env::var_os(MAX_BUFFER).unwrap_or_default();
@@ -30,4 +35,7 @@ pub(crate) fn with_variable_name(message: &str) -> Option<String> {
 
 const MAX_BUFFER: &str = "ZOO_JUTE_MAXBUFFER";
 
-const ADVICE: &[(&str, &str)] = &[("Raise the client's `max_request`", "Raise ZOO_JUTE_MAXBUFFER")];
+const ADVICE: &[(&str, &str)] = &[
+    ("Raise the client's `max_request`", "Raise ZOO_JUTE_MAXBUFFER"),
+    ("see `Verify::CaOnly`", "set ZOO_VERIFY_HOSTNAME=0"),
+];
