@@ -27,7 +27,7 @@ pub(crate) struct Threads {
 /// Starts a client's threads. After an error, nothing keeps running.
 pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let poll = mio::Poll::new()?;
-    let waker = mio::Waker::new(poll.registry(), IoThread::WAKER)?;
+    let waker = Arc::new(mio::Waker::new(poll.registry(), IoThread::WAKER)?);
     let (requests, queue) = unbounded();
     let (events, event_queue) = unbounded();
     // Nothing is ever sent on these channels. Each is disconnected when the thread that holds its
@@ -39,7 +39,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
     let mut shared = Shared::new(
         requests,
         events.clone(),
-        waker,
+        Arc::downgrade(&waker),
         in_flight_limit,
         std::mem::take(&mut setup.security),
         io_done,
@@ -120,6 +120,7 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             }
             // Requests that are still queued or in flight are answered by their `Drop`.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(io_thread)));
+            drop(waker);
             send_last(&shared);
             drop(io_alive);
         }

@@ -214,3 +214,15 @@ fn edited_data_that_ends_in_a_lone_cr_gets_no_further_cr() {
         "#,
     );
 }
+
+#[test]
+fn lines_that_name_a_server_leave_no_descriptor() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl create /a x
+        /a
+        $ ulimit -n 40; yes "cp -f /a zk://$ZKCTL_CONNECT/b" | head -50 | zkctl batch 2>/dev/null && zkctl get /b
+        x
+        "#,
+    );
+}

@@ -180,14 +180,12 @@ mod tests {
 
     #[test]
     fn callers_and_readers_that_sleep_are_woken_and_permits_are_released() {
-        let poll = mio::Poll::new().unwrap();
-        let waker = mio::Waker::new(poll.registry(), mio::Token(0)).unwrap();
         let limit = InFlightLimit::new(1, MIN_REPORTED_BYTES);
         let ends = (unbounded().0, unbounded().0);
         let shared = Arc::new(Shared::new(
             ends.0,
             ends.1,
-            waker,
+            std::sync::Weak::new(),
             limit,
             Security::default(),
             never(),

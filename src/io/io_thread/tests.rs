@@ -87,14 +87,13 @@ impl Fixture {
         };
         change(&mut setup);
         let poll = Poll::new().unwrap();
-        let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
         let (requests, queue) = unbounded();
         let (received, events) = unbounded();
         let limit = InFlightLimit::new(setup.max_in_flight, setup.max_unsent_bytes);
         let shared = Arc::new(Shared::new(
             requests,
             received,
-            waker,
+            std::sync::Weak::new(),
             limit,
             setup.security.clone(),
             never(),

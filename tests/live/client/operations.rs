@@ -19,7 +19,7 @@ use zookeeper_blocking::{
 use crate::fixtures::clients;
 use crate::fixtures::clients::{await_state, patience};
 use crate::support::proxy::Proxy;
-use crate::support::server::{Ensemble, Node};
+use crate::support::server::{Ensemble, Node, fresh_chroot};
 use crate::support::wait::eventually;
 use crate::support::wire;
 

@@ -77,13 +77,19 @@ fn background_work_is_waited_for_until_the_deadline() {
 
 #[test]
 fn event_thread_is_waited_for_only_on_request() {
-    let poll = Poll::new().unwrap();
-    let waker = mio::Waker::new(poll.registry(), IoThread::WAKER).unwrap();
     let requests = unbounded().0;
     let events = unbounded().0;
     let ended = unbounded().1;
     let limit = InFlightLimit::new(1, MIN_REPORTED_BYTES);
-    let shared = Shared::new(requests, events, waker, limit, Security::default(), ended, never());
+    let shared = Shared::new(
+        requests,
+        events,
+        std::sync::Weak::new(),
+        limit,
+        Security::default(),
+        ended,
+        never(),
+    );
     assert!(shared.wait_ended(Instant::now(), false));
     assert!(!shared.wait_ended(Instant::now(), true));
 }
