@@ -117,6 +117,11 @@ impl Heartbeat {
         self.next_ping = from + self.ping_interval;
     }
 
+    /// Makes the next heartbeat due at `at`, unless it is due sooner.
+    pub(crate) fn ping_by(&mut self, at: Instant) {
+        self.next_ping = self.next_ping.min(at);
+    }
+
     pub(crate) fn is_ping_due(&self, now: Instant) -> bool {
         now >= self.next_ping
     }
@@ -129,7 +134,7 @@ impl Heartbeat {
     /// Notes that the server has throttled a heartbeat. The backoff keeps the repetitions from
     /// adding much to the server's load.
     pub(crate) fn on_throttled(&mut self, now: Instant) {
-        self.next_ping = self.next_ping.min(now + self.retry_delay);
+        self.ping_by(now + self.retry_delay);
         let backoff = Backoff::new(self.ping_interval / 64, self.ping_interval / 8);
         self.retry_delay = backoff.after(self.retry_delay);
     }

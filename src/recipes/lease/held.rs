@@ -13,6 +13,7 @@ use crate::recipes::common::stop::unless_silent;
 use crate::recipes::common::worker::{Worker, WorkerContext};
 use crate::recipes::lease::{Lease, is_conflict};
 use crate::recipes::lock::guard::Hold;
+use crate::suspension::Expiry;
 
 /// A held lease.
 ///
@@ -29,13 +30,13 @@ pub struct HeldLease {
     fence: i64,
     /// The record that this guard has written to the lease's node.
     record: Vec<u8>,
-    end: Instant,
+    end: Expiry,
     /// The handle's release count when this guard was created. A later release ends this guard too.
     release_count: u64,
 }
 
 impl HeldLease {
-    pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Instant) -> Self {
+    pub(super) fn new(lease: Lease, fence: i64, record: Vec<u8>, end: Expiry) -> Self {
         let release_count = {
             let mut history = lease.history();
             history.end = Some(end);
@@ -49,12 +50,12 @@ impl HeldLease {
     /// returns false once a later guard of the same handle has released the lease. It does not
     /// notice a release through another handle with the same identifier.
     pub fn is_held(&self) -> bool {
-        Instant::now() < self.end && self.lease.history().release_count == self.release_count
+        Instant::now() < self.end() && self.lease.history().release_count == self.release_count
     }
 
     /// Returns the end of the lease.
     pub fn end(&self) -> Instant {
-        self.end
+        self.end.instant()
     }
 
     /// Returns the fencing token: a number that is larger for each later holder, Kazoo's clients
@@ -95,7 +96,7 @@ impl HeldLease {
             unless_silent(&target.client, call, |call| self.release_in_call(call))
         });
         match released {
-            Err(error @ Error::Timeout { .. }) if Instant::now() < self.end => {
+            Err(error @ Error::Timeout { .. }) if Instant::now() < self.end() => {
                 Err(if self.release_in_background().is_ok() {
                     error.continued_in_background()
                 } else {
@@ -114,7 +115,7 @@ impl HeldLease {
         let target = self.lease.queue.target.clone();
         self.lease.queue.target = target.with_own_cancel().non_owning();
         let release = move |_: &WorkerContext| {
-            self.lease.run(Deadline(Some(self.end)), "release", |call| self.release_in_call(call))
+            self.lease.run(Deadline(Some(self.end())), "release", |call| self.release_in_call(call))
         };
         // Dropping the worker does not end this call. It marks the thread as a clean-up, which a
         // `detach` waits for.

@@ -35,7 +35,7 @@ mod take;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -49,6 +49,7 @@ use crate::proto::code::Code;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::lock::queue::LockQueue;
 use crate::recipes::lock::role::ContenderRole;
+use crate::suspension::Expiry;
 use record::{LeaseRecord, RecordError};
 use take::acquire_first;
 
@@ -87,8 +88,8 @@ pub use multi::MultiLease;
 ///   tokens](HeldLease::fence) differ.
 /// * That the holder notices if somebody deletes the lease's node. The lease is free at once.
 /// * That the clock of the ensemble's leader is right, or agrees with the next leader's clock.
-/// * That [`HeldLease::is_held`] is right after the machine was suspended: on some systems its
-///   clock stands still meanwhile. Likewise, a clock that runs 1 % slower than the leader's makes
+/// * That [`HeldLease::is_held`] is right after the [clock has stood
+///   still](crate::Session::is_sure), as in a paused virtual machine. Likewise, a clock that runs 1 % slower than the leader's makes
 ///   the lease seem 1 % longer.
 /// * That any time is left when the lease is returned. The lease's time starts with the request,
 ///   and an outage can delay the reply. So check [`HeldLease::is_held`] before you start.
@@ -120,7 +121,7 @@ pub struct Lease {
 #[derive(Debug, Default)]
 struct LeaseHistory {
     /// When the most recently acquired lease ends. `None` if there is none, or it was released.
-    end: Option<Instant>,
+    end: Option<Expiry>,
     release_count: u64,
 }
 

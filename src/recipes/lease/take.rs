@@ -18,6 +18,7 @@ use crate::recipes::common::target::Target;
 use crate::recipes::lease::record::LeaseRecord;
 use crate::recipes::lease::{HeldLease, Lease, MAX_DURATION, is_conflict, parse_record};
 use crate::recipes::lock::guard::Hold;
+use crate::suspension::{Expiry, Suspended};
 
 impl Lease {
     /// Takes the lease if it is free, has ended, or has this holder's identifier. For a renewal,
@@ -54,7 +55,7 @@ impl Lease {
         &self,
         call: &Call<'_>,
     ) -> Result<Option<(Option<i64>, Instant)>> {
-        if self.history().end.is_some_and(|end| Instant::now() < end) {
+        if self.history().end.is_some_and(|end| Instant::now() < end.instant()) {
             return Ok(None);
         }
         let Target { client, acl, .. } = &self.queue.target;
@@ -139,7 +140,8 @@ impl Lease {
             let end_ms = current.now_ms.saturating_add(saturating_millis(self.duration));
             let record =
                 LeaseRecord { holder: self.identifier.clone(), end: end_ms.div_euclid(1000) };
-            let until = current.instant_of(record.end * 1000);
+            let until =
+                Expiry { at: current.instant_of(record.end * 1000), suspended: current.suspended };
             let data = record.encode().into_bytes();
             match self.replace_record(lock, &current, &data, call) {
                 Ok(Some(fence)) => return Ok(Some(Ok(self.new_guard(fence, data, until)))),
@@ -164,6 +166,7 @@ impl Lease {
     ) -> Result<Option<TimedRecord>> {
         let node = self.record_path();
         call.repeat(client, Repeat::Read, |session| {
+            let suspended = Suspended::now();
             let sent_at = Instant::now();
             let stamp = call.submit_auxiliary(session, stamp.clone())?;
             let read = call.submit(session, op::GetData::new(node.as_str()))?;
@@ -176,7 +179,7 @@ impl Lease {
                 Err(error) if error.is_no_node() => (Vec::new(), None),
                 read => read.map(|(data, stat)| (data, Some(stat)))?,
             };
-            Ok(Some(TimedRecord { data, stat, now_ms, sent_at }))
+            Ok(Some(TimedRecord { data, stat, now_ms, sent_at, suspended }))
         })
     }
 
@@ -226,7 +229,7 @@ impl Lease {
         Ok(LeaseTaken { retry_at: Instant::now(), watch: None })
     }
 
-    fn new_guard(&self, fence: i64, record: Vec<u8>, until: Instant) -> HeldLease {
+    fn new_guard(&self, fence: i64, record: Vec<u8>, until: Expiry) -> HeldLease {
         let mut lease = self.clone();
         // A cancel of the waits for a lease does not affect a holder that releases it.
         lease.queue.target = lease.queue.target.with_own_cancel();
@@ -266,6 +269,7 @@ struct TimedRecord {
     /// The ZooKeeper leader's clock, read at some moment after `sent_at`.
     now_ms: i64,
     sent_at: Instant,
+    suspended: Suspended,
 }
 
 impl TimedRecord {
@@ -284,7 +288,7 @@ struct LostWrite {
     /// The fence of the record that this write replaces. `None` if there was no record.
     replaced_fence: Option<i64>,
     data: Vec<u8>,
-    until: Instant,
+    until: Expiry,
 }
 
 /// Another client has the lease.

@@ -145,6 +145,19 @@ impl Process {
         threads::yield_now();
     }
 
+    /// Stops all threads for `duration`, as a laptop's sleep does. Unlike in a
+    /// [`pause`](Self::pause), `Instant` and the timeouts stand still too. The wall clock and
+    /// `CLOCK_BOOTTIME` keep running, and the sockets stay open.
+    pub fn suspend(self, duration: Duration) {
+        self.inject_fault(format_args!("is suspended for {duration:?}"), |kernel| {
+            let process = &mut kernel.processes[self.0];
+            let time = nanos(duration).max(process.clock.suspension_left(kernel.now));
+            process.pause(time, kernel.now);
+            kernel.set_suspension(self.0, time);
+        });
+        threads::yield_now();
+    }
+
     /// Pauses the process in the middle of its work, after it has made `calls` more simulated
     /// calls.
     pub(crate) fn pause_after(self, calls: u32, duration: Duration) {

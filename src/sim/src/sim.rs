@@ -172,6 +172,7 @@ impl Sim {
                 kernel.heal_network();
                 for id in 0..kernel.processes.len() {
                     kernel.processes[id].resume(kernel.now);
+                    kernel.set_suspension(id, 0);
                     kernel.set_clock_rate(id, TRUE_RATE);
                 }
             });

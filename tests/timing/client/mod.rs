@@ -10,6 +10,7 @@ mod lost_answers;
 mod reconnects;
 mod silence;
 mod submitted_writes;
+mod suspension;
 mod unanswered_writes;
 
 use std::time::{Duration, Instant};

@@ -27,6 +27,8 @@ pub(crate) fn seconds(time: Nanos) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClockKind {
     Monotonic,
+    /// Like `Monotonic`, but it also runs while the process is suspended.
+    Boot,
     Wall,
 }
 
@@ -37,13 +39,24 @@ pub(crate) struct Clock {
     /// The time that had elapsed on this clock at `rate_set_at`.
     elapsed_when_rate_set: Nanos,
     rate: u64,
+    /// For how long the monotonic clock stands still, up to the end of the last suspension.
+    time_suspended: Nanos,
+    /// The elapsed time that the monotonic clock shows during the last suspension.
+    elapsed_when_suspended: Nanos,
     /// By how much the wall clock was set forward, in nanoseconds.
     pub(crate) wall_offset: i64,
 }
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { rate_set_at: 0, elapsed_when_rate_set: 0, rate: TRUE_RATE, wall_offset: 0 }
+        Self {
+            rate_set_at: 0,
+            elapsed_when_rate_set: 0,
+            rate: TRUE_RATE,
+            time_suspended: 0,
+            elapsed_when_suspended: 0,
+            wall_offset: 0,
+        }
     }
 }
 
@@ -58,10 +71,38 @@ impl Clock {
 
     pub(crate) fn read(&self, clock_kind: ClockKind, now: Nanos) -> Nanos {
         let start = match clock_kind {
-            ClockKind::Monotonic => MONOTONIC_START,
+            ClockKind::Monotonic => return MONOTONIC_START.saturating_add(self.elapsed_awake(now)),
+            ClockKind::Boot => MONOTONIC_START,
             ClockKind::Wall => WALL_START.saturating_add_signed(self.wall_offset),
         };
         start.saturating_add(self.elapsed(now))
+    }
+
+    fn elapsed_awake(&self, now: Nanos) -> Nanos {
+        self.elapsed(now).saturating_sub(self.time_suspended).max(self.elapsed_when_suspended)
+    }
+
+    /// Returns the true time until the suspension in progress ends.
+    pub(crate) fn suspension_left(&self, now: Nanos) -> Nanos {
+        let end = self.elapsed_when_suspended.saturating_add(self.time_suspended);
+        scale(end.saturating_sub(self.elapsed(now)), TRUE_RATE, self.rate)
+    }
+
+    /// Stops the monotonic clock for `time` from now on, in place of a suspension in progress. Moves
+    /// the `deadlines` of the threads whose timeouts use this clock.
+    pub(crate) fn suspend<'a>(
+        &mut self,
+        time: Nanos,
+        now: Nanos,
+        deadlines: impl Iterator<Item = &'a mut Nanos>,
+    ) {
+        let left = self.suspension_left(now);
+        self.elapsed_when_suspended = self.elapsed_awake(now);
+        let so_far = self.elapsed(now) - self.elapsed_when_suspended;
+        self.time_suspended = so_far.saturating_add(scale(time, self.rate, TRUE_RATE));
+        for deadline in deadlines.filter(|at| (now + 1..NEVER).contains(at)) {
+            *deadline = deadline.saturating_sub(left).saturating_add(time);
+        }
     }
 
     /// Returns the true time at which at least `time` has elapsed on this clock since `now`.

@@ -208,6 +208,12 @@ impl Kernel {
         self.now.saturating_add(clock::nanos(time))
     }
 
+    pub(crate) fn set_suspension(&mut self, process: ProcessId, time: Nanos) {
+        let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
+        let deadlines = threads.map(|thread| &mut thread.deadline);
+        self.processes[process].clock.suspend(time, self.now, deadlines);
+    }
+
     pub(crate) fn set_clock_rate(&mut self, process: ProcessId, rate: u64) {
         let threads = self.threads.iter_mut().filter(|thread| thread.process == process);
         let deadlines = threads.map(|thread| &mut thread.deadline);

@@ -262,8 +262,11 @@ unsafe fn futex(address: usize, op: c_int, value: u32, time: *const timespec) ->
 }
 
 fn clock_kind(clock: c_int) -> ClockKind {
-    let is_wall = matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE);
-    if is_wall { ClockKind::Wall } else { ClockKind::Monotonic }
+    match clock {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => ClockKind::Wall,
+        libc::CLOCK_BOOTTIME => ClockKind::Boot,
+        _ => ClockKind::Monotonic,
+    }
 }
 
 unsafe fn timespec_nanos(time: *const timespec) -> Nanos {
