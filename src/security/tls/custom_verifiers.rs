@@ -15,7 +15,7 @@ use rustls::{
 };
 
 use crate::security::tls::fingerprint::Fingerprint;
-use crate::security::tls::keystore::has_common_name;
+use crate::security::tls::keystore::common_host_name;
 use crate::security::tls::purpose;
 use crate::security::tls::revocation::ChainVerifier;
 
@@ -48,16 +48,22 @@ impl ServerCertVerifier for Trusted {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let accepts_other_name = || match self.names {
-            AcceptedNames::Alternative => false,
-            AcceptedNames::Any => true,
-            AcceptedNames::Common => has_common_name(certificate, intermediates, name),
+        let check_other_names = |error| match self.names {
+            AcceptedNames::Alternative => Err(error),
+            AcceptedNames::Any => Ok(()),
+            AcceptedNames::Common => match common_host_name(certificate, intermediates) {
+                Some(own) => check_common_name(&own, name),
+                None => Err(error),
+            },
         };
         // Both branches below check the name last, so a wrong name hides no other problem.
         let tolerate_name = |checked| match checked {
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if accepts_other_name() => Ok(()),
+            Err(
+                error @ Error::InvalidCertificate(
+                    CertificateError::NotValidForName
+                    | CertificateError::NotValidForNameContext { .. },
+                ),
+            ) => check_other_names(error),
             checked => checked,
         };
         if self.given.iter().any(|given| given == certificate) {
@@ -93,6 +99,15 @@ impl ServerCertVerifier for Trusted {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.chain.rustls.supported_verify_schemes()
     }
+}
+
+/// A common name stands for a host name, and never for an address.
+fn check_common_name(own: &str, name: &ServerName<'_>) -> Result<(), Error> {
+    if matches!(name, ServerName::DnsName(name) if own.eq_ignore_ascii_case(name.as_ref())) {
+        return Ok(());
+    }
+    let presented = vec![format!("the host with its common name {own:?}")];
+    Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
 }
 
 /// Checks the period, the purpose and the name of a certificate that is itself trusted.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::ResolvesClientCert;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::secret::Secret;
@@ -40,12 +40,8 @@ pub(super) fn resolver(first: CertifiedKey, _: Vec<CertifiedKey>) -> Arc<dyn Res
     Arc::new(SingleCertAndKey::from(first))
 }
 
-pub(super) fn has_common_name(
-    _: &CertificateDer<'_>,
-    _: &[CertificateDer<'_>],
-    _: &ServerName<'_>,
-) -> bool {
-    false
+pub(super) fn common_host_name(_: &CertificateDer<'_>, _: &[CertificateDer<'_>]) -> Option<String> {
+    None
 }
 
 fn refusal(format: StoreFormat) -> String {

@@ -289,7 +289,7 @@ fn client_that_gets_events_leaves_a_server_that_does_not_hear_it() {
             let server = sim.ensemble(super::servers());
             let proxies = [(); 2].map(|()| server.proxy().unwrap());
             let hosts = proxies.each_ref().map(|proxy| proxy.connect_string()).join(",");
-            let zk = super::builder_at(&hosts).connect().unwrap();
+            let zk = builder_at(&hosts).connect().unwrap();
             let writer = server.client().unwrap();
             let busy = format!("/{}", "a".repeat(200));
             writer.ensure_path(&busy).unwrap();
@@ -302,7 +302,7 @@ fn client_that_gets_events_leaves_a_server_that_does_not_hear_it() {
             for _ in 0..20 {
                 let writes = writer.write_many((0..events).map(|_| op::SetData::new(&*busy, "")));
                 assert!(writes.iter().all(Result::is_ok));
-                std::thread::sleep(2 * super::SECOND);
+                thread::sleep(2 * SECOND);
             }
             assert!(server.sessions().iter().any(|it| it.id == session));
             assert!(guard.iter().all(|guard| guard.is_held()));

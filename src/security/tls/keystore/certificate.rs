@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Encode, Tag, TagNumber};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::asn1::Element;
@@ -122,22 +122,21 @@ impl<'a> Certificate<'a> {
     }
 }
 
-/// Whether a certificate without alternative names has the server's name as its common name.
-pub(crate) fn has_common_name(
+/// Returns the certificate's common name, if it stands for the host: as in Java, only a certificate
+/// without alternative names has such a name.
+pub(crate) fn common_host_name(
     certificate: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
-    name: &ServerName<'_>,
-) -> bool {
-    let ServerName::DnsName(name) = name else { return false };
-    let Ok(own) = Certificate::parse(certificate) else { return false };
+) -> Option<String> {
+    let own = Certificate::parse(certificate).ok()?;
     // rustls applies the constraints of a CA to alternative names only.
     let is_unconstrained = |ca: &CertificateDer<'_>| {
         Certificate::parse(ca).is_ok_and(|ca| ca.extension(NAME_CONSTRAINTS).is_none())
     };
-    let name = name.as_ref().as_bytes();
-    own.extension(ALTERNATIVE_NAMES).is_none()
-        && intermediates.iter().all(is_unconstrained)
-        && matches!(own.common_name(), Ok(Some(found)) if found.eq_ignore_ascii_case(name))
+    if own.extension(ALTERNATIVE_NAMES).is_some() || !intermediates.iter().all(is_unconstrained) {
+        return None;
+    }
+    Some(String::from_utf8_lossy(own.common_name().ok()??).into_owned())
 }
 
 /// Adds the certificate's public key to an EC key that lacks it. Java omits the public key, but

@@ -25,7 +25,7 @@ use std::mem;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-pub(super) use certificate::{has_common_name, with_public_key};
+pub(super) use certificate::{common_host_name, with_public_key};
 pub(super) use choice::resolver;
 use encryption::{IterationBudget, base64};
 use error::StoreError;
