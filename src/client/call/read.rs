@@ -204,7 +204,7 @@ impl Call<'_> {
     }
 
     /// Sends a `sync` of `path`, and then calls `read`. With `catches_up`, a transaction that only
-    /// checks comes first. It passes the quorum like a write, even if its check fails.
+    /// checks comes between them. It passes the quorum like a write, even if its check fails.
     fn read_after<T>(
         &self,
         client: &Client,
@@ -214,6 +214,8 @@ impl Call<'_> {
     ) -> Result<T> {
         self.repeat(client, Repeat::Read, |client| {
             let (epoch, _) = client.shared().epoch_and_state();
+            // The server handles requests in order, so `read` need not wait for these replies.
+            let synced = self.submit_auxiliary(client, op::Sync::new(path))?;
             let mut checked = None;
             // Keeper passes each `sync` through its log anyway.
             if catches_up && !client.is_keeper() {
@@ -221,8 +223,6 @@ impl Call<'_> {
                 let check = Transaction::new().check("/zookeeper", Version::Any);
                 checked = Some(self.submit_auxiliary(&root, check)?);
             }
-            // The server handles requests in order, so `read` need not wait for these replies.
-            let synced = self.submit_auxiliary(client, op::Sync::new(path))?;
             let found = read();
             self.wait(synced)?;
             if let Some(Err(error)) = checked.map(|checked| self.wait(checked)) {
