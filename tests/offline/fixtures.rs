@@ -26,6 +26,8 @@ pub(crate) fn yes(request: &Request) -> (i64, i32, Vec<u8>) {
         op::GET_EPHEMERALS => Out::new().strings(&[]),
         // The number of children, the error code of addWatch, an empty list.
         op::GET_ALL_CHILDREN_NUMBER | op::ADD_WATCH | op::WHO_AM_I => Out::new().i32(0),
+        // The result of the one check in the transaction of `Client::sync`.
+        op::MULTI => Out::new().i32(op::CHECK).bool(false).i32(0).i32(-1).bool(true).i32(-1),
         _ => Out::new(),
     };
     (7, 0, body.0)

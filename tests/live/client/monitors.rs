@@ -15,7 +15,6 @@ use crate::fixtures::clients::{client, doomed, expire, patience, through};
 use crate::support::proxy::Proxy;
 use crate::support::server::{Chroot, fresh_chroot};
 use crate::support::wait::eventually;
-use crate::support::wire;
 
 #[derive(Default)]
 struct Events {
@@ -107,12 +106,16 @@ fn request_is_reported_where_its_result_is_taken() {
         "exists /a ok zk-event",
     ]);
 
-    // The IO thread takes the result of the second attempt.
-    proxy.drop_request(wire::op::DELETE);
-    zk.delete_guaranteed("/a", Version::Any).unwrap_err();
-    eventually("both are reported", patience(), || events.requests.lock().unwrap().len() == 2);
-    events.requests.lock().unwrap().sort();
-    events.expect_requests(&["delete /a ok zk-monitor", "delete /a unknown here"]);
+    // The IO thread takes the result of a delete in the background.
+    proxy.refuse();
+    proxy.cut();
+    eventually("the client notices the cut", patience(), || !zk.state().is_connected());
+    let hasty = zk.with_timeout(Duration::ZERO);
+    hasty.delete_guaranteed("/a", Version::Any).unwrap_err();
+    proxy.heal();
+    let is_reported =
+        || events.requests.lock().unwrap().iter().any(|it| it == "delete /a ok zk-monitor");
+    eventually("it is reported", patience(), is_reported);
 }
 
 #[test]
@@ -176,7 +179,7 @@ fn monitor_that_closes_its_client_does_not_wait_for_itself() {
     proxy.refuse();
     let zk = through(&proxy, &chroot).monitor(closer.clone()).start().unwrap();
     *closer.0.lock().unwrap() = Some(zk);
-    proxy.accept();
+    proxy.heal();
     assert_eq!(closed.recv_timeout(patience()), Ok(true));
 }
 

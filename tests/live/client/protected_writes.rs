@@ -135,6 +135,8 @@ fn guaranteed_delete_goes_on_in_the_next_session_unless_it_is_pinned() {
     let writer = env.client();
     writer.create("/free", "", CreateMode::Persistent).expect("new");
     writer.create("/pinned", "", CreateMode::Persistent).expect("new");
+    // The next session spares the nodes that are newer than the client's last contact.
+    client.sync("/").expect("serves");
     let pinned = client.session().expect("there is one").with_timeout(scaled(ms(100)));
     let free = client.with_timeout(scaled(ms(100)));
     proxy.refuse();

@@ -31,9 +31,12 @@ fn commit_of_a_lost_write_does_not_answer_the_next_write() {
 #[ignore = "needs Apache's server, for the links between its members; use scripts/test"]
 fn commit_of_a_lost_write_does_not_answer_the_first_write_after_an_attach() {
     let fixture = Fixture::start();
-    let _lost = fixture.zk.submit(ops::Create::new("/lost/a")).expect("queued");
-    fixture.wait_proposed();
-    let session = fixture.zk.detach().expect("open");
+    // A detach waits for a submitted write, but not for another thread's call.
+    let session = thread::scope(|threads| {
+        threads.spawn(|| fixture.zk.call(ops::Create::new("/lost/a")).expect_err("cut off"));
+        fixture.wait_proposed();
+        fixture.zk.detach().expect("open")
+    });
 
     let attached = builder(&fixture.balancer.connect_string()).session_timeout(SESSION);
     let attached = attached.attach(session).start().expect("legal");

@@ -24,10 +24,11 @@ impl Servers {
         Self { zk, routes: [(); 3].map(|()| zk.proxy().unwrap()) }
     }
 
-    /// Connects a client with the default timeouts, which tries these members in order.
+    /// Connects a client with a session of 10 s, which tries these members in order.
     fn client(&self, members: &[usize]) -> Client {
         let hosts = members.iter().map(|&it| self.routes[it].addresses()[it].to_string());
-        Client::builder(&Vec::from_iter(hosts).join(",")).shuffle(false).connect().unwrap()
+        let builder = Client::builder(&Vec::from_iter(hosts).join(","));
+        builder.session_timeout(10 * SECOND).shuffle(false).connect().unwrap()
     }
 
     fn silence(&self, member: usize) {

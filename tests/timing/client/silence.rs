@@ -68,25 +68,6 @@ fn silence_in_either_direction_is_noticed_as_soon_by_a_busy_client() {
 }
 
 #[test]
-fn client_that_gets_events_stays_with_a_server_that_answers_no_heartbeat() {
-    in_virtual_time(|sim| {
-        let (server, proxy) = proxied_server(sim);
-        let writer = builder_at(&server.connect_string()).connect().expect("serves");
-        let client = builder(&proxy).connect().expect("serves");
-        client.create("/mine", "", CreateMode::Ephemeral).expect("an empty server");
-        let _watch = client.add_watch("/", WatchMode::Persistent).expect("serves");
-        proxy.lose(Way::ToServer);
-        eventually("the session expires on the server", 2 * SESSION, || {
-            let is_connected = client.state().is_connected();
-            let has_expired = server.node("/mine").is_none();
-            assert!(is_connected || has_expired, "the client has left in time");
-            writer.set_data("/", "", Version::Any).expect("serves");
-            has_expired
-        });
-    });
-}
-
-#[test]
 fn half_open_connection_with_a_full_send_buffer_is_noticed_as_soon() {
     in_virtual_time(|sim| {
         let (_, proxy) = proxied_server(sim);

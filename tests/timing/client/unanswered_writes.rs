@@ -21,7 +21,7 @@ fn same_server_comes_first_if_no_write_is_unanswered() {
         zk.exists("/").expect_err("cut off");
         thread::sleep(2 * SECOND);
         proxies[0].drop_request(op::SYNC);
-        zk.sync("/").expect_err("cut off");
+        zk.call(zookeeper_blocking::op::Sync::new("/")).expect_err("cut off");
         zk.exists("/").expect("serves");
         assert_eq!(handshakes(&proxies), [2, 0, 0]);
     });

@@ -93,7 +93,7 @@ fn read_of_the_members_does_not_hold_up_a_close_in_an_outage() {
         eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads ann");
         sleep(Duration::from_secs(1));
         servers.members().iter().for_each(|member| member.stop().expect("it runs"));
-        sleep(Duration::from_secs(10));
+        sleep(Duration::from_secs(20));
         let began = std::time::Instant::now();
         let _ = latch.close(CloseMode::Silent);
         assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());

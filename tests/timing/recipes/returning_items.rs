@@ -35,7 +35,8 @@ fn later_item_can_come_first_after_a_drop_or_a_refused_consume() {
         let env = TestEnv::new(sim);
         for give_back in [drop, refuse] {
             assert_eq!(next_after(&env, &["one", "two"], give_back).expect("an item"), b"two");
-            assert_eq!(next_after(&env, &["one"], give_back), None);
+            // An empty poll looks a second time.
+            assert_eq!(next_after(&env, &["one"], give_back).expect("an item"), b"one");
         }
     });
 }

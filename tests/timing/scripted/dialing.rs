@@ -143,7 +143,7 @@ fn server_that_cut_the_connection_is_tried_again_first() {
         let client = builder.connect().expect("connects");
         // The third time, it is left.
         for _ in 0..2 {
-            client.sync("/").expect_err("the connection is cut");
+            client.call(zookeeper_blocking::op::Sync::new("/")).expect_err("the connection is cut");
             states.wait_for(Disconnected);
             states.wait_for(Connected);
         }

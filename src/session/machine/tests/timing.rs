@@ -227,13 +227,15 @@ fn handshake_may_take_longer_than_a_ping_would_wait() {
 }
 
 #[test]
-fn frames_are_signs_of_life_however_small_they_are() {
+fn events_are_no_signs_of_life() {
     let mut fixture = Fixture::serving();
-    for _ in 0..20 {
+    let mut tick = || {
         fixture.pass(1_000);
-        assert_eq!(fixture.machine.tick(fixture.now), Ok(()));
         fixture.event(1, "/a", -1).unwrap();
-    }
+        fixture.machine.tick(fixture.now)
+    };
+    assert_eq!(tick(), Ok(()));
+    assert_eq!((0..20).find_map(|_| tick().err()), Some("the server does not respond"));
 }
 
 #[test]

@@ -152,13 +152,13 @@ fn check_survives_a_lost_answer_and_works_in_a_callback() {
     let client = env.through(&proxy).connect().expect("serves");
     let guard = lock(&env.client()).acquire().expect("free");
     let sequencer = guard.sequencer();
-    for step in [op::SYNC, op::EXISTS] {
+    for step in [op::SYNC, op::MULTI, op::EXISTS] {
         proxy.drop_reply_to(step);
         assert!(sequencer.check(&client).expect("asked again"));
     }
     proxy.reset_counts();
     assert!(sequencer.check(&client).expect("answered"));
-    assert_eq!(proxy.counts().to_server.requests(), 2);
+    assert_eq!(proxy.counts().to_server.requests(), 3);
     let inside = client.clone();
     assert!(in_callback(&client, move || sequencer.check(&inside).expect("answered")));
 }
