@@ -110,7 +110,7 @@ fn certificate_with_only_a_common_name_is_accepted_for_that_name() {
 fn self_signed_server_is_accepted_only_if_its_certificate_is_given() {
     let all = certificates();
     let server = Server::with(&Options::new().tls().identity(&all.server_self_signed));
-    let at = server.connect_string();
+    let at = format!("localhost:{}", server.port());
     programs::case("tls", "connects", &at, &files(&all.server_self_signed.certificate, None));
     let said = programs::case("tls", "never_connects", &at, &files(&all.ca, None));
     assert!(said.contains("itself in the file of the trusted CAs"), "{said}");
