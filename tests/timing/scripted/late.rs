@@ -164,7 +164,6 @@ fn persistent_node_of_another_client_stays_though_its_name_was_given_up_without_
         // It looks whether the node is its own.
         server.wait_for(op::EXISTS, 1);
         client.call(ops::Sync::new("/")).expect("answered");
-        client.sync("/").expect("answered");
         let deleted = server.received_of(op::DELETE);
         assert!(deleted.is_empty(), "{deleted:?}");
     });
