@@ -62,7 +62,12 @@ impl Ephemerals {
         max_record: usize,
         now: Instant,
     ) -> Verdict {
-        if !matches!(op, OpCode::Create | OpCode::Create2 | OpCode::Delete | OpCode::Multi) {
+        // A batch has the opcode of its first request, so each kind of create counts.
+        let is_create = matches!(
+            op,
+            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl
+        );
+        if !is_create && !matches!(op, OpCode::Delete | OpCode::Multi) {
             return Verdict::Send;
         }
         let bytes = if op == OpCode::Delete { 0 } else { created_bytes(op, frames) };
@@ -72,7 +77,7 @@ impl Ephemerals {
             match &mut self.measurement {
                 Measurement::InFlight { added_bytes } => *added_bytes += bytes,
                 // A persistent create changes nothing.
-                _ if bytes == 0 && matches!(op, OpCode::Create | OpCode::Create2) => {}
+                _ if bytes == 0 && is_create => {}
                 measurement => *measurement = Measurement::Outdated,
             }
             return Verdict::Send;

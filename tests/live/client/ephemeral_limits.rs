@@ -38,7 +38,11 @@ fn fill(mut create: impl FnMut(usize) -> Result<()>) -> usize {
 #[test]
 fn each_way_to_create_is_refused_at_the_limit() -> Result<()> {
     let server = Server::start();
-    let ways: [fn(&Client, usize) -> Result<()>; 4] = [
+    let ways: [fn(&Client, usize) -> Result<()>; 5] = [
+        |zk, n| {
+            let parent = op::Create::new("/container").mode(CreateMode::Container);
+            zk.submit_all([parent, node(n)])?.wait().remove(1).map(drop)
+        },
         |zk, n| zk.call(node(n)).map(drop),
         |zk, n| zk.transaction().op(node(n)).commit().map(drop),
         |zk, n| zk.submit_all([node(n)])?.try_for_each(|created| created.map(drop)),
