@@ -252,3 +252,17 @@ fn dropped_read_still_sets_its_watch() {
         assert_eq!(events.recv_timeout(SECOND), Ok(EventKind::DataChanged));
     });
 }
+
+#[test]
+fn detach_waits_for_clean_ups_and_writes_within_one_close_timeout() {
+    in_virtual_time(|sim| {
+        let world = World::new(sim);
+        let zk = world.builder().close_timeout(3 * SECOND).connect().unwrap();
+        let guard =
+            zookeeper_blocking::recipes::Lock::new(&zk, "/lock").unwrap().acquire().unwrap();
+        world.network.partition();
+        drop(guard);
+        WAYS[1](&zk);
+        assert_lost_writes(ends_at(3 * SECOND, || zk.detach()));
+    });
+}
