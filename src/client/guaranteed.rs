@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::call::Call;
+use crate::client::call::pending::report_unread_failure;
 use crate::client::call::read::Existence;
 use crate::client::op::sealed::Encode;
 use crate::client::op::{self, Version};
 use crate::client::rules::retry::Repeat;
 use crate::client::task::background::Background;
 use crate::client::{Client, Scope};
-use crate::error::{Applied, Error, Result};
+use crate::error::{Applied, At, Error, Result};
 use crate::path;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
@@ -24,11 +25,11 @@ impl Client {
     ///
     /// After a lost reply, the call finds out whether the node is gone, and deletes it again if not.
     /// If the call fails first, that continues in the background: after reconnects, and also in the
-    /// next session, unless the handle is [bound to a session](Client::session). It stops when the
-    /// process exits.
+    /// next session, unless the handle is [bound to a session](Client::session). If the client is
+    /// closed before that, it logs a warning, and [`close`](Self::close) fails.
     ///
     /// A repeated delete, and a delete in a later session, spares a node that was created after the
-    /// call began, and the client logs that. If the call has reached no server, it spares any node
+    /// call's first read, and the client logs that. If the call has reached no server, it spares any node
     /// that was created since the client's last contact with one. The first delete in the call's own
     /// session acts like a [`delete`](Self::delete) that waits longer.
     ///
@@ -152,7 +153,7 @@ impl Deletion {
         let unbound = background.clone();
         let then = move |_: &Background, deleted: Result<()>| match deleted {
             Err(error) if unbound.scope().is_retryable(&error) => self.delete_after_check(&unbound),
-            deleted => unbound.warn_of_refusal(deleted),
+            deleted => self.finish(&unbound, deleted),
         };
         Background::of_scope(Arc::new(scope)).send(
             request,
@@ -171,8 +172,19 @@ impl Deletion {
                     self.delete_if_old(background, pzxid);
                 });
             }
-            found => background.warn_of_refusal(found),
+            found => self.finish(background, found),
         });
+    }
+
+    /// If the client has ended first, the deletion counts as a lost write, which `close` reports.
+    fn finish<T>(self, background: &Background, result: Result<T>) {
+        match result {
+            Err(error) if error.is_terminal() => {
+                let error = error.with_at(At::new("delete", self.path));
+                report_unread_failure(&error, &background.scope().shared);
+            }
+            result => background.warn_of_refusal(result),
+        }
     }
 
     fn delete_if_old(self, background: &Background, created_by: Option<i64>) {

@@ -10,6 +10,8 @@ use crate::error::{At, Error, Result};
 use crate::io::command::Command;
 use crate::io::shared::Shared;
 use crate::io::threads::Threads;
+use crate::log_targets::OUTAGE;
+use crate::logging::client_log;
 
 #[derive(Debug)]
 pub(crate) struct ClientCore {
@@ -53,6 +55,7 @@ impl ClientCore {
         // If this cannot be queued, the IO thread has already ended.
         let _ = self.shared.command(Command::Close { deadline, writes_until });
         let has_ended = self.wait_closed(deadline, writes_until);
+        self.log_unread_failures();
         if self.shared.submitted_writes.has_lost_write() {
             Err(Error::lost_writes("close"))
         } else if !has_ended {
@@ -61,6 +64,16 @@ impl ClientCore {
             Ok(())
         } else {
             Err(Error::ConnectionLoss { sent: true, at: at() })
+        }
+    }
+
+    fn log_unread_failures(&self) {
+        if let Some(count) = self.shared.submitted_writes.unlogged_total() {
+            client_log!(
+                Warn,
+                self.shared.label,
+                "{count} writes have failed, and nobody has read their results"
+            );
         }
     }
 
@@ -125,6 +138,13 @@ impl Drop for ClientCore {
             self.wait_ended(Instant::now());
         } else if thread::current().id() != self.event_thread {
             self.wait_closed(deadline, writes_until);
+            self.log_unread_failures();
+            if !self.shared.is_session_ended() {
+                client_log!(Warn, self.shared.label, target: OUTAGE,
+                    "no server has confirmed the close: the session and its ephemeral nodes remain \
+                     until it times out"
+                );
+            }
         }
     }
 }

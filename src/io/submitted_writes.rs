@@ -76,6 +76,12 @@ impl SubmittedWrites {
         }
         Some(format!("a write has failed, and nobody reads its result ({count} so far): {error}"))
     }
+
+    /// Returns the number of those failures, unless the last warning has shown it.
+    pub(crate) fn unlogged_total(&self) -> Option<u64> {
+        let count = self.unread_failure_count.load(Ordering::Relaxed);
+        if count == 0 || count.is_power_of_two() { None } else { Some(count) }
+    }
 }
 
 /// How long the end of a client waits for writes that have no deadline.

@@ -117,3 +117,19 @@ fn later_create_does_not_overtake_the_delete() {
         assert_eq!(world.final_data().as_deref(), Some("own"));
     });
 }
+
+#[test]
+fn close_fails_only_if_the_deletion_is_unfinished() {
+    for is_finished in [false, true] {
+        in_virtual_time(|sim| {
+            let world = World::with_node(sim, Acl::open());
+            world.delete_in_outage();
+            if is_finished {
+                assert_eq!(world.final_data(), None);
+            }
+            let closed = world.zk.close().map_err(|error| error.to_string());
+            assert_eq!(closed.is_ok(), is_finished);
+            assert!(closed.err().is_none_or(|it| it.contains("writes have got no reply")));
+        });
+    }
+}

@@ -1,6 +1,6 @@
 //! A submitted write is answered or reaches its deadline, whatever happens to its handles.
 
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -10,6 +10,8 @@ use zookeeper_sim::Sim;
 
 use super::{SECOND, await_state, builder_at, ends_at, ends_by, servers};
 use crate::in_virtual_time;
+use crate::support::log_lines::log_to;
+use crate::support::process::{alone, test_name};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -264,5 +266,26 @@ fn detach_waits_for_clean_ups_and_writes_within_one_close_timeout() {
         drop(guard);
         WAYS[1](&zk);
         assert_lost_writes(ends_at(3 * SECOND, || zk.detach()));
+    });
+}
+
+#[test]
+fn drop_of_the_client_logs_what_it_leaves_undone() {
+    // Each seed runs in a process of its own.
+    static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let is_logged = |part| LINES.lock().unwrap().iter().any(|line| line.contains(part));
+    let parts = ["no server has confirmed the close", "3 writes have failed"];
+    alone(test_name!("drop_of_the_client_logs_what_it_leaves_undone"), || {
+        log_to(|line| LINES.lock().unwrap().push(line.to_owned()));
+        in_virtual_time(|sim| {
+            let world = World::new(sim);
+            WAYS[0](&world.builder().connect().unwrap());
+            assert_eq!(parts.map(is_logged), [false; 2]);
+            let zk = world.cut_off(world.builder());
+            WAYS[0](&zk.with_timeout(SECOND));
+            thread::sleep(2 * SECOND);
+            drop(zk);
+            assert_eq!(parts.map(is_logged), [true; 2]);
+        });
     });
 }
