@@ -63,6 +63,13 @@ impl ItemStore {
         Ok(items)
     }
 
+    /// Makes the next empty poll the first in a row.
+    pub(crate) fn note_taken<T>(&self, items: &[T]) {
+        if !items.is_empty() {
+            self.was_empty.store(false, Ordering::Relaxed);
+        }
+    }
+
     pub(crate) fn set_max_items(&mut self, max: usize) {
         self.max_items = Some(max);
         self.room_waiters = Arc::default();

@@ -111,3 +111,21 @@ fn next_server_shows_the_change_that_an_event_has_reported() {
         });
     }
 }
+
+#[test]
+fn first_empty_poll_after_a_blocking_take_catches_up() {
+    in_virtual_time(|sim| {
+        let zk = sim.ensemble(servers()).client().unwrap();
+        let queue = Queue::new(&zk, "/queue").unwrap();
+        let jobs = LockingQueue::new(&zk, "/jobs").unwrap();
+        let polls: [&dyn Fn() -> bool; 2] =
+            [&|| queue.try_take().unwrap().is_none(), &|| jobs.try_get().unwrap().is_none()];
+        assert!(polls.iter().all(|is_empty| is_empty()));
+        queue.put("item").and_then(|_| queue.take()).unwrap();
+        jobs.put("item").and_then(|_| jobs.get()?.consume()).unwrap();
+        for is_empty in polls {
+            let before = zk.last_zxid();
+            assert!(is_empty() && zk.last_zxid() > before);
+        }
+    });
+}

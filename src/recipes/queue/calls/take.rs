@@ -88,6 +88,7 @@ impl ItemStore {
             }
         }
         taker.reader.finish();
+        self.note_taken(&items);
         Ok(items)
     }
 
