@@ -5,7 +5,7 @@
 //! | [`target`] | what each recipe's handle contains: a client, a path, an ACL |
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
-//! | [`held_node`] | whether such a node is still held: the state of every guard |
+//! | [`held_node`], [`node_probe`] | whether such a node is still held: the state of every guard |
 //! | [`stop`] | how long a release waits, and how a holder is asked to stop |
 //! | [`freshness`] | what `is_fresh` means |
 //! | [`problem`], [`problem_log`] | the warnings about lasting mistakes that no call returns |
@@ -38,6 +38,7 @@ pub(crate) mod held_node;
 pub(crate) mod json;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
+mod node_probe;
 pub(crate) mod problem;
 pub(crate) mod problem_log;
 pub(crate) mod protected_node;

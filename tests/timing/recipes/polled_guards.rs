@@ -1,4 +1,4 @@
-//! A holder that only polls its guard notices the deletion of its node, and only a poll adds a cost.
+//! A holder that only polls its guard notices the deletion of its node, and a brief hold has no watch.
 
 use std::fmt::Debug;
 use std::ops::Deref;
@@ -16,7 +16,7 @@ use zookeeper_blocking::recipes::{
 use zookeeper_blocking::testing::Ensemble;
 use zookeeper_blocking::{Client, Loss, Result, Version, WatchMode};
 
-use super::env::{HOUR, PROMPTLY, TestEnv, lock, ms, patience, promptly};
+use super::env::{HOUR, PROMPTLY, TestEnv, children, lock, ms, patience, promptly};
 use crate::in_virtual_time;
 use crate::support::proxy::{Proxy, Tally, Way};
 use crate::support::wait::eventually;
@@ -192,6 +192,67 @@ fn each_poll_of_each_guard_notices_a_deletion_before_or_after_the_first_poll() {
             });
         }
     }
+}
+
+#[test]
+fn first_poll_long_after_a_deletion_reports_it() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let [client, operator] = [env.client(), env.client()];
+        for (path, _, cycle) in RECIPES {
+            let mut work = |guard: &dyn Guard| {
+                let node = guard.nodes().pop().expect("it has one");
+                operator.delete(&node, Version::Any).expect("there");
+                sleep(3 * PROMPTLY);
+                assert!(guard.says_stop(Poll::Lost), "{path}");
+            };
+            cycle(&client, path, &mut work).expect("free");
+        }
+        let reentrant = ReentrantLock::new(lock(&client));
+        let outer = reentrant.acquire().expect("free");
+        operator.delete(outer.path(), Version::Any).expect("there");
+        sleep(3 * PROMPTLY);
+        assert!(reentrant.acquire().expect_err("the lock is broken").is_lost());
+    });
+}
+
+#[test]
+fn multi_lock_notices_a_lock_that_is_broken_while_it_waits() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let (client, other) = (quiet_client(&env, &proxy), env.client());
+        let at = |zk, path| Lock::new(zk, path).expect("legal");
+        let second = at(&other, "/b").acquire().expect("free");
+        let both = MultiLock::new().lock(at(&client, "/a")).lock(at(&client, "/b"));
+        let waiter = std::thread::spawn(move || both.acquire_timeout(HOUR));
+        sleep(PROMPTLY);
+        other.delete(&format!("/a/{}", children(&env, "/a")[0]), Version::Any).expect("there");
+        let first = at(&other, "/a").acquire().expect("broken");
+        drop(second);
+        sleep(PROMPTLY);
+        assert!(!waiter.is_finished());
+        drop(first);
+        assert!(waiter.join().expect("no panic").expect("both are free").is_held());
+    });
+}
+
+#[test]
+fn many_guards_set_their_watches_a_few_at_a_time() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let client = env.through(&proxy).session_timeout(HOUR).connect().expect("serves");
+        let acquire = |n| Lock::new(&client, &format!("/lock-{n}"))?.acquire();
+        let guards = (0..100).map(acquire).collect::<Result<Vec<_>>>().expect("free");
+        proxy.delay(Way::ToClient, ms(100));
+        let mut most = 0;
+        while client.watch_count() < guards.len() {
+            most = most.max(client.in_flight());
+            sleep(ms(50));
+        }
+        assert_eq!(most, 8);
+    });
 }
 
 #[test]
