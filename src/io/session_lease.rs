@@ -38,8 +38,8 @@ pub enum Loss {
     Forked,
     /// No server has confirmed the session for its timeout, minus a margin: none replied, or the
     /// one that did was cut off from the leader. The servers may have expired the session, and this
-    /// client cannot know. If the session survives, a lost guard can block others until it is
-    /// dropped.
+    /// client cannot know. If the session survives, a [lost guard](crate::recipes::lock::Hold#a-lost-guard)
+    /// can block others.
     ///
     /// An overloaded server that [throttles](crate::ClientBuilder::sync_heartbeats) each heartbeat
     /// causes this loss too. Then the log and [`Health::last_failure`](crate::Health::last_failure)

@@ -6,6 +6,7 @@
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
 //! | [`held_node`], [`node_probe`] | whether such a node is still held: the state of every guard |
+//! | [`lost_guards`] | when an acquisition releases a lost guard |
 //! | [`stop`] | how long a release waits, and how a holder is asked to stop |
 //! | [`freshness`] | what `is_fresh` means |
 //! | [`problem`], [`problem_log`] | the warnings about lasting mistakes that no call returns |
@@ -36,6 +37,7 @@ pub(crate) mod clock;
 pub(crate) mod freshness;
 pub(crate) mod held_node;
 pub(crate) mod json;
+pub(crate) mod lost_guards;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
 mod node_probe;

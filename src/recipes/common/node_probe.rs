@@ -26,6 +26,7 @@ use crate::deadline::Deadline;
 use crate::io::guard_hooks::{GuardHook, GuardHooks};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::event::EventKind;
+use crate::recipes::common::lost_guards::Release;
 
 /// No method waits for a reply. A probe must not keep the client alive, because the IO thread uses
 /// it.
@@ -35,6 +36,7 @@ pub(super) struct NodeProbe {
     pub(super) path: String,
     pub(super) czxid: i64,
     pub(super) deletion: Arc<DeletedFlag>,
+    pub(super) release: Release,
     watch: OnceLock<DeletionWatch>,
     watch_renewal: Mutex<WatchRenewal>,
     /// Whether the watch is to be set behind the next heartbeat.
@@ -64,6 +66,7 @@ impl NodeProbe {
             path: path.to_owned(),
             czxid,
             deletion: Arc::default(),
+            release: Release::default(),
             watch: OnceLock::new(),
             watch_renewal: Mutex::new(WatchRenewal::Due),
             needs_watch: AtomicBool::new(false),

@@ -5,7 +5,11 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{Election, Modeled, value::Codec};
+use zookeeper_blocking::recipes::lock::Hold;
+use zookeeper_blocking::recipes::{
+    DelayedLock, Election, Lock, LockingQueue, Modeled, MultiLock, Partitioner, ReadLock,
+    Semaphore, WriteLock, value::Codec,
+};
 use zookeeper_blocking::{Client, Loss, Result, Version};
 
 use super::env::{HOUR, LIMIT, TestEnv, assert_late, lock, ms, patience, promptly, wait_for};
@@ -27,7 +31,7 @@ fn survive_outage(proxy: &Proxy, client: &Client) {
 }
 
 #[test]
-fn lost_guard_blocks_everybody_until_it_is_dropped_and_the_log_says_so() {
+fn lost_guard_blocks_others_until_it_is_dropped_and_the_log_says_so() {
     // Each seed runs in a process of its own.
     static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
     let warnings = || {
@@ -47,7 +51,6 @@ fn lost_guard_blocks_everybody_until_it_is_dropped_and_the_log_says_so() {
         let advice = "; if the session survives, a guard that the program keeps can block others";
         assert_eq!(warnings(), [advice]);
         assert!(!guard.is_held());
-        assert_late(lock(&client).acquire_timeout(patience()));
         let rival = wait_for(&env.lock());
         thread::sleep(patience());
         assert!(!rival.is_finished());
@@ -57,10 +60,116 @@ fn lost_guard_blocks_everybody_until_it_is_dropped_and_the_log_says_so() {
         assert!(next.is_held());
     };
     // Other tests install another logger.
-    let name = test_name!("lost_guard_blocks_everybody_until_it_is_dropped_and_the_log_says_so");
+    let name = test_name!("lost_guard_blocks_others_until_it_is_dropped_and_the_log_says_so");
     alone(name, || {
         log_to(|line| LINES.lock().unwrap().push(line.to_owned()));
         in_virtual_time(scenario);
+    });
+}
+
+/// Loses a guard, and replaces it as `guard = acquire()?` does.
+#[track_caller]
+fn replace<G>(lose: impl Fn(), acquire: impl Fn() -> Result<G>, is_held: impl Fn(&G) -> bool) {
+    let mut guard = acquire().expect("free");
+    lose();
+    assert!(!is_held(&guard));
+    guard = promptly("the next acquisition", &acquire).expect("the old guard is released");
+    thread::sleep(LIMIT);
+    assert!(is_held(&guard), "the drop of the old guard spares the new one");
+}
+
+#[test]
+fn acquisition_releases_the_lost_guard_of_its_thread() {
+    in_virtual_time(|sim| {
+        sim.set_time_limit(HOUR);
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let zk = &env.through(&proxy).connect().expect("serves");
+        let lose = || survive_outage(&proxy, zk);
+        let at = |path| Lock::new(zk, path).expect("legal");
+        replace(lose, || at("/lock").acquire(), |it| it.is_held());
+        replace(
+            lose,
+            || Ok(at("/try").try_acquire()?.expect("free")),
+            |it| it.deadline().is_some(),
+        );
+        replace(lose, || WriteLock::new(zk, "/write")?.acquire(), |it| !it.should_stop());
+        replace(lose, || DelayedLock::new(at("/delayed"), HOUR).acquire(), |it| it.is_held());
+        replace(lose, || Election::new(zk, "/leader")?.campaign(), |it| it.is_held());
+        replace(lose, || Semaphore::new(zk, "/one", 1)?.acquire(), |it| it.is_held());
+        let both = MultiLock::new().lock(at("/a")).lock(at("/b"));
+        replace(lose, || both.acquire(), |it| it.is_held());
+        for (path, len) in [("/small", 1), ("/large", 100_000)] {
+            let jobs = LockingQueue::new(zk, path).expect("legal");
+            jobs.put(vec![0; len]).expect("put");
+            replace(lose, || jobs.get(), |it| it.is_held());
+        }
+        let shards = Partitioner::new(zk, "/shards", "ann", 0..3).expect("legal");
+        let member = shards.settle(Duration::ZERO).join().expect("joins");
+        replace(lose, || member.acquire(), |it| it.is_held());
+
+        let reader = ReadLock::new(zk, "/table").and_then(|it| it.acquire()).expect("free");
+        lose();
+        assert!(!reader.is_held());
+        let _writer = WriteLock::new(zk, "/table").and_then(|it| it.acquire()).expect("released");
+        assert!(reader.transaction().create("/late", "").commit().expect_err("gone").is_lost());
+    });
+}
+
+#[test]
+fn multi_lock_with_one_broken_lock_releases_the_others() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let zk = env.client();
+        let at = |path| Lock::new(&zk, path).expect("legal");
+        let both = MultiLock::new().lock(at("/a")).lock(at("/lock"));
+        let lose = || {
+            zk.delete(&format!("/lock/{}", env.nodes()[0]), Version::Any).expect("there");
+            thread::sleep(LIMIT);
+        };
+        replace(lose, || both.acquire(), |it| it.is_held());
+    });
+}
+
+#[test]
+fn acquisition_spares_a_guard_that_may_still_be_in_use() {
+    let poll_elsewhere = |guard: &Hold| thread::scope(|it| _ = it.spawn(|| guard.is_held()));
+    // Nobody knows of the loss, another thread does, or another thread has polled before.
+    let polls: [fn(&Hold); 3] = [
+        |_| {},
+        poll_elsewhere,
+        |guard| {
+            thread::scope(|it| _ = it.spawn(|| guard.is_held()));
+            assert!(!guard.is_held());
+        },
+    ];
+    for poll in polls {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let proxy = env.proxy();
+            let client = env.through(&proxy).connect().expect("serves");
+            let guard = lock(&client).acquire().expect("free");
+            survive_outage(&proxy, &client);
+            poll(&guard);
+            assert_late(lock(&client).acquire_timeout(LIMIT));
+            drop(guard);
+            assert!(lock(&client).acquire_timeout(LIMIT).is_ok());
+        });
+    }
+}
+
+#[test]
+fn listener_of_a_latch_cannot_release_its_own_node() {
+    in_virtual_time(|sim| {
+        let election = Election::new(&TestEnv::new(sim).client(), "/leader").expect("legal");
+        let (inner, (sender, results)) = (election.clone(), channel());
+        let latch = election.latch(move |leadership| {
+            let Some(leadership) = leadership else { return };
+            leadership.step_down("the work has failed");
+            let _ = sender.send(inner.campaign_timeout(LIMIT).map(drop));
+        });
+        assert_late(results.recv_timeout(HOUR).expect("it leads"));
+        drop(latch);
     });
 }
 

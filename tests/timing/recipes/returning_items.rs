@@ -30,15 +30,40 @@ fn refuse(item: HeldItem) {
 }
 
 #[test]
-fn later_item_can_come_first_after_a_drop_or_a_refused_consume() {
+fn item_keeps_its_turn_after_a_drop_or_a_refused_consume() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         for give_back in [drop, refuse] {
-            assert_eq!(next_after(&env, &["one", "two"], give_back).expect("an item"), b"two");
-            // An empty poll looks a second time.
-            assert_eq!(next_after(&env, &["one"], give_back).expect("an item"), b"one");
+            assert_eq!(next_after(&env, &["one", "two"], give_back).expect("an item"), b"one");
         }
     });
+}
+
+/// The hold of a large item has the same versions as the next one.
+#[test]
+fn former_holder_of_an_item_neither_commits_nor_ends_the_next_hold() {
+    let ends: [fn(HeldItem); 3] = [
+        drop,
+        |item| assert!(item.consume().expect_err("not held").is_lost()),
+        |item| assert!(item.release().expect_err("not held").is_lost()),
+    ];
+    for (len, end) in [1, 100_000].into_iter().flat_map(|len| ends.map(|end| (len, end))) {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let [queue, other] =
+                [(); 2].map(|()| LockingQueue::new(&env.client(), "/queue").unwrap());
+            queue.put(vec![0; len]).expect("put");
+            let former = queue.get().expect("free");
+            let hold = former.path().replace("/entries/", "/taken/");
+            env.client().delete(&hold, Version::Any).expect("there");
+            let next = other.get().expect("free again");
+            thread::sleep(ms(100));
+            assert!(former.transaction().create("/result", "").commit().unwrap_err().is_lost());
+            end(former);
+            thread::sleep(patience());
+            next.consume_with(Transaction::new().create("/result", "")).expect("held");
+        });
+    }
 }
 
 #[test]
