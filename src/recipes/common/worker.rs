@@ -95,6 +95,11 @@ impl Worker {
         !self.scope.shared.is_forked() && self.context.state.lock().exit_result.is_none()
     }
 
+    /// In a forked child, the thread counts as closed.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.scope.shared.is_forked() || self.context.is_closed()
+    }
+
     pub(crate) fn is_current_thread(&self) -> bool {
         thread::current().id() == self.thread
     }

@@ -5,6 +5,7 @@ mod barriers;
 mod deadlines;
 mod defaults;
 mod discovery;
+mod dropped_workers;
 mod elections;
 mod env;
 mod events;
