@@ -7,6 +7,7 @@ use crate::logging::client_log;
 use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::target::Target;
+use crate::recipes::lock::curator_order;
 use crate::recipes::lock::who_holds::NamePattern;
 
 /// Logs a warning if a child does not fit a contender whose name has `own_mark`. `own_name` is the
@@ -21,8 +22,7 @@ pub(super) fn warn_once(
     if others.peek().is_none() {
         return;
     }
-    let own_number = own_name.and_then(path::sequence);
-    let found = others.filter_map(|name| Some((name, mismatch(name, own_mark, own_number)?)));
+    let found = others.filter_map(|name| Some((name, mismatch(name, own_mark, own_name)?)));
     let worst = found.min_by_key(|(_, mismatch)| mismatch.is_unknown());
     let Some((name, mismatch)) = worst else { return };
     if !note_warning(target, &mismatch) {
@@ -70,15 +70,24 @@ impl Mismatch {
     }
 }
 
-fn mismatch(name: &str, own_mark: &str, own_number: Option<i32>) -> Option<Mismatch> {
+fn mismatch(name: &str, own_mark: &str, own_name: Option<&str>) -> Option<Mismatch> {
     let (prefix, number) = path::sequence_splits(name).next()?;
+    // Such a contender is of this crate, and waits for every style.
+    if curator_order::is_first_name(name) || curator_order::is_second_name(name) {
+        return None;
+    }
     let has_name = |family: &&NameFamily| family.marks.iter().any(|mark| prefix.ends_with(mark));
     if let Some(family) = FAMILIES.iter().find(has_name) {
         let is_own = family.marks.iter().any(|mark| mark.trim_start_matches('-') == own_mark);
-        return if is_own { None } else { Some(Mismatch::OtherFamily(family)) };
+        if is_own && own_name.is_some_and(curator_order::is_second_name) {
+            return Some(Mismatch::OtherFamily(&KAZOO_BESIDE_CURATOR));
+        }
+        let waits =
+            is_own || family.waits_for_default_lock && own_mark == NamePattern::KAZOO_LOCK.text;
+        return if waits { None } else { Some(Mismatch::OtherFamily(family)) };
     }
     // Digits beyond the parent's counter are no sequence number, but an id or a time.
-    let own_number = own_number.filter(|number| *number < i32::MAX)?;
+    let own_number = own_name.and_then(path::sequence).filter(|number| *number < i32::MAX)?;
     let is_earlier = (0..own_number).contains(&number);
     let is_item = QUEUE_ITEM_PREFIXES.iter().any(|item| prefix.starts_with(item));
     if is_earlier && !is_item { Some(Mismatch::Unknown) } else { None }
@@ -90,6 +99,8 @@ struct NameFamily {
     origin: &'static str,
     /// The recipe of this crate that writes such names.
     counterpart: &'static str,
+    /// Whether it waits for an exclusive contender of the default style.
+    waits_for_default_lock: bool,
 }
 
 static FAMILIES: [NameFamily; 4] = [
@@ -97,23 +108,35 @@ static FAMILIES: [NameFamily; 4] = [
         marks: &[NamePattern::KAZOO_LOCK.text, NamePattern::KAZOO_READ.text],
         origin: "Kazoo",
         counterpart: "NameStyle::Kazoo",
+        waits_for_default_lock: true,
     },
     NameFamily {
         marks: &[NamePattern::CURATOR_LOCK.text],
         origin: "Curator's InterProcessMutex or LeaderSelector",
         counterpart: "a Lock with NameStyle::Curator",
+        waits_for_default_lock: true,
     },
     NameFamily {
         marks: &[NamePattern::CURATOR_LATCH.text],
         origin: "Curator's LeaderLatch",
         counterpart: "an Election with NameStyle::Curator",
+        waits_for_default_lock: true,
     },
     NameFamily {
         marks: &[NamePattern::CURATOR_READ.text, NamePattern::CURATOR_WRITE.text],
         origin: "Curator's InterProcessReadWriteLock",
         counterpart: "a ReadLock or WriteLock with NameStyle::Curator",
+        waits_for_default_lock: false,
     },
 ];
+
+/// Behind Curator, a contender has a name that Kazoo does not know.
+static KAZOO_BESIDE_CURATOR: NameFamily = NameFamily {
+    marks: &[],
+    origin: "Kazoo",
+    counterpart: "Kazoo's extra_lock_patterns for Curator's names",
+    waits_for_default_lock: false,
+};
 
 /// A program may lock the path of a queue, whose items are sequential but do not contend.
 const QUEUE_ITEM_PREFIXES: [&str; 3] = ["entry-", "qn-", "queue-"];

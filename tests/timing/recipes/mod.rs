@@ -29,6 +29,7 @@ mod restores;
 mod retries;
 mod returning_items;
 mod revocations;
+mod rivals;
 mod round_trips;
 mod silence;
 mod stale_names;

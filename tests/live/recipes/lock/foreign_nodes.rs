@@ -36,7 +36,7 @@ fn mismatch_is_logged_once_with_its_cure() {
             ("n-", NameStyle::Kazoo, "stop the programs"),
             ("lock-", NameStyle::Curator, "stop the programs"),
             ("latch-host7-", NameStyle::Curator, "stop the programs"),
-            ("_c_1-lock-", NameStyle::Kazoo, "a Lock with NameStyle::Curator"),
+            ("_c_2-__READ__", NameStyle::Kazoo, "WriteLock with NameStyle::Curator"),
             ("_c_1-latch-", NameStyle::Curator, "an Election with NameStyle::Curator"),
             ("_c_1-__READ__", NameStyle::Curator, "WriteLock with NameStyle::Curator"),
             ("1__lock__", NameStyle::Curator, "NameStyle::Kazoo"),
@@ -67,6 +67,7 @@ fn matching_contenders_and_other_children_cause_no_warning() {
 
         create_sequential(&client, "/mutex", "_c_1-lock-");
         try_lock(&client, "/mutex", NameStyle::Curator);
+        try_lock(&client, "/mutex", NameStyle::Kazoo);
         create_sequential(&client, "/table", "_c_1-__WRIT__");
         let reader = ReadLock::new(&client, "/table").expect("legal");
         assert!(reader.name_style(NameStyle::Curator).try_acquire().expect("answered").is_none());
@@ -87,7 +88,7 @@ fn client_warns_of_at_most_32_paths() {
         }
         assert_eq!(warnings().len(), 32);
         // Unknown nodes do not hide a contender of another library.
-        create_sequential(&client, "/0", "_c_1-lock-");
+        create_sequential(&client, "/0", "_c_1-__READ__");
         try_lock(&client, "/0", NameStyle::Kazoo);
         assert_eq!(warnings().len(), 1);
     });

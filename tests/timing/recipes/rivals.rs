@@ -1,0 +1,75 @@
+//! Whom a contender of the default style waits for, and where Curator sorts its node.
+
+use std::thread::sleep;
+
+use zookeeper_blocking::{Client, CreateMode, Version};
+
+use super::env::{PROMPTLY, TestEnv, lock, promptly, wait_for};
+use crate::in_virtual_time;
+
+const CURATOR: &str = "_c_0a1b2c3d-0000-4000-8000-00000000abcd-";
+
+fn contend(zk: &Client, name: &str) -> String {
+    zk.ensure_path("/lock").expect("created");
+    zk.create(&format!("/lock/{name}"), "", CreateMode::EphemeralSequential).expect("created")
+}
+
+/// Curator orders all children by the text after its mark, or else by their whole names.
+fn first_for_curator(env: &TestEnv, mark: &str) -> String {
+    let key = |name: &String| name.rsplit(mark).next().map(str::to_owned);
+    format!("/lock/{}", env.nodes().into_iter().min_by_key(key).expect("a contender"))
+}
+
+#[test]
+fn curator_sorts_a_holder_first_and_kazoo_knows_its_name() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let zk = env.client();
+        for mark in ["lock-", "latch-", "__WRIT__"].repeat(10) {
+            let guard = lock(&zk).acquire().expect("free");
+            let later = contend(&zk, &format!("{CURATOR}{mark}"));
+            assert_eq!(first_for_curator(&env, mark), guard.path());
+            assert!(guard.path().trim_end_matches(char::is_numeric).ends_with("__lock__"));
+            zk.delete(&later, Version::Any).expect("there");
+        }
+    });
+}
+
+#[test]
+fn threads_between_two_contenders_of_curator_keep_their_places() {
+    for mark in ["lock-", "latch-", "__WRIT__"] {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let (zk, other) = (env.client(), env.client());
+            let earlier = contend(&other, &format!("{CURATOR}{mark}"));
+            let waiters = [(); 3].map(|()| {
+                let waiter = wait_for(&lock(&zk));
+                sleep(PROMPTLY);
+                waiter
+            });
+            contend(&other, &format!("{CURATOR}{mark}"));
+            assert_eq!((first_for_curator(&env, mark), env.nodes().len()), (earlier.clone(), 5));
+            other.delete(&earlier, Version::Any).expect("there");
+            for waiter in waiters {
+                let guard = promptly("the hand-over", || waiter.join().expect("no panic"));
+                assert_eq!(first_for_curator(&env, mark), guard.path());
+            }
+        });
+    }
+}
+
+#[test]
+fn contender_behind_go_or_behind_a_second_name_keeps_the_name_of_kazoo() {
+    for name in ["_c_0a1b2c3d00004000800000000000abcd-lock-", &format!("f{:031}-lock-", 0)] {
+        let name = name.to_owned();
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let other = env.client();
+            let earlier = contend(&other, &name);
+            let waiter = wait_for(&env.lock());
+            sleep(PROMPTLY);
+            other.delete(&earlier, Version::Any).expect("there");
+            assert!(waiter.join().expect("no panic").path().ends_with("__lock__0000000001"));
+        });
+    }
+}
