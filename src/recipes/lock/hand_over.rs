@@ -366,8 +366,7 @@ impl Siblings {
         by_number.get(&number).filter(|contender| self.includes(contender)).cloned()
     }
 
-    /// Whether `contender` is one of these siblings. The role must match because each role waits
-    /// for different contenders: a writer waits for an earlier reader, but a `Lock` does not.
+    /// Whether `contender` is one of these siblings.
     fn includes(&self, contender: &Sibling) -> bool {
         contender.role == self.role && contender.connection == self.connection
     }

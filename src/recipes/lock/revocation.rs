@@ -57,7 +57,7 @@ impl Revocation {
         let call = session.new_call("revocation", path).retry_until_deadline();
         let (watch, is_requested) =
             call.run(|call| read_revocation_request(session, path, &node_deleted, call))?;
-        held.set_stop_signal(Arc::new(RevokeSignal::start(session, path, is_requested)?));
+        listen(held, path, is_requested)?;
         Ok(Self {
             session: session.clone(),
             path: path.to_owned(),
@@ -135,6 +135,12 @@ impl Revocation {
         self.reread = scope.schedule_reread(WatchCoverage::ChangesUntilReconnect);
         Ok(true)
     }
+}
+
+/// Makes the guard's `should_stop` report a request at the node `path`.
+pub(super) fn listen(held: &HeldNode, path: &str, is_requested: bool) -> Result<()> {
+    held.set_stop_signal(Arc::new(RevokeSignal::start(&held.session, path, is_requested)?));
+    Ok(())
 }
 
 /// Reads and watches the holder's node. Also returns whether the node contains the request.

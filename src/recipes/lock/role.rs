@@ -39,16 +39,16 @@ impl ContenderRole {
     /// earlier.
     pub(crate) fn rivals(self) -> &'static [NamePattern<'static>] {
         match self {
-            Self::Candidate | Self::Lock | Self::Reader => EXCLUSIVE,
-            Self::Writer => EXCLUSIVE_AND_SHARED,
+            Self::Reader => EXCLUSIVE,
+            Self::Candidate | Self::Lock | Self::Writer => EXCLUSIVE_AND_SHARED,
         }
     }
 
     /// Returns the name patterns of the nodes that the recipe's `contenders` method lists.
     pub(crate) fn listed_patterns(self) -> &'static [NamePattern<'static>] {
         match self {
-            Self::Candidate | Self::Lock => EXCLUSIVE,
-            Self::Reader | Self::Writer => EXCLUSIVE_AND_SHARED,
+            Self::Candidate => EXCLUSIVE,
+            Self::Lock | Self::Reader | Self::Writer => EXCLUSIVE_AND_SHARED,
         }
     }
 }

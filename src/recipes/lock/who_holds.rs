@@ -84,8 +84,7 @@ impl<'p> NamePattern<'p> {
     pub(crate) const CURATOR_LEASE: Self = Self::new("-lease-", ContenderKind::Lease);
 }
 
-/// The exclusive contenders of all libraries. They are the rivals of a plain lock, a reader and a
-/// candidate. (A plain lock ignores readers, as in Kazoo.)
+/// The exclusive contenders of all libraries. They are the rivals of a reader.
 pub(crate) const EXCLUSIVE: &[NamePattern<'static>] = &[
     NamePattern::KAZOO_LOCK,
     NamePattern::CURATOR_LOCK,
@@ -93,7 +92,7 @@ pub(crate) const EXCLUSIVE: &[NamePattern<'static>] = &[
     NamePattern::CURATOR_LATCH,
 ];
 
-/// The rivals of a writer: the exclusive contenders and the readers.
+/// The rivals of a lock, a writer and a candidate: the exclusive contenders and the readers.
 pub(crate) const EXCLUSIVE_AND_SHARED: &[NamePattern<'static>] = &[
     NamePattern::KAZOO_LOCK,
     NamePattern::KAZOO_READ,
@@ -197,24 +196,17 @@ pub(crate) enum LookAhead {
     Now,
     /// Once the rival with this name has left. It is the last one before the predecessor.
     After(String),
-    /// Only after the predecessor has left, because the predecessor may downgrade. It then leaves
-    /// a reader with the same number, for which the waiter has to wait too.
+    /// Only after the predecessor has left.
     Never,
 }
 
-/// Decides when the owner of the node `own`, which waits for `predecessor`, lists for the last
+/// Decides when the owner of the node `own`, which has to wait, lists for the last
 /// time.
 pub(crate) fn look_ahead<'a>(
     children: impl IntoIterator<Item = &'a str> + Clone,
     own: &str,
     rivals: &[NamePattern<'_>],
-    predecessor: &str,
 ) -> LookAhead {
-    let waits_for_readers = rivals.iter().any(|rival| rival.kind == ContenderKind::Shared);
-    let may_downgrade = ContenderName::parse(predecessor, EXCLUSIVE).is_some();
-    if waits_for_readers && may_downgrade {
-        return LookAhead::Never;
-    }
     match decide(children, own, rivals, 2) {
         LockDecision::Held => LookAhead::Now,
         LockDecision::Wait { predecessor: rival } => LookAhead::After(rival.to_owned()),
@@ -230,7 +222,7 @@ pub(crate) fn is_next<'a>(
     predecessor: &str,
 ) -> bool {
     decide(children.clone(), own, rivals, 1) == LockDecision::Wait { predecessor }
-        && look_ahead(children, own, rivals, predecessor) == LookAhead::Now
+        && look_ahead(children, own, rivals) == LookAhead::Now
 }
 
 /// Returns the names of all contenders, in the order in which they get the lock.

@@ -2,7 +2,8 @@
 
 use std::thread::sleep;
 
-use zookeeper_blocking::{Client, CreateMode, Version};
+use zookeeper_blocking::recipes::{Election, ReadLock, WriteLock};
+use zookeeper_blocking::{Acl, Client, CreateMode, Permissions, Version};
 
 use super::env::{PROMPTLY, TestEnv, lock, promptly, wait_for};
 use crate::in_virtual_time;
@@ -70,6 +71,66 @@ fn contender_behind_go_or_behind_a_second_name_keeps_the_name_of_kazoo() {
             sleep(PROMPTLY);
             other.delete(&earlier, Version::Any).expect("there");
             assert!(waiter.join().expect("no panic").path().ends_with("__lock__0000000001"));
+        });
+    }
+}
+
+#[test]
+fn lock_and_election_wait_for_readers() {
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        let (read, election) =
+            (ReadLock::new(&zk, "/lock").unwrap(), Election::new(&zk, "/lock").unwrap());
+        let readers = [read.acquire().expect("free"), read.acquire().expect("shared")];
+        assert!(lock(&zk).try_acquire().expect("answered").is_none());
+        assert!(election.try_campaign().expect("answered").is_none());
+        drop(readers);
+        assert!(lock(&zk).try_acquire().expect("answered").is_some());
+    });
+}
+
+#[test]
+fn lock_that_is_next_in_line_waits_for_the_reader_of_a_downgrade() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let write = WriteLock::new(&env.client(), "/lock").expect("legal");
+        let writer = write.acquire().expect("free");
+        let waiter = wait_for(&env.lock());
+        sleep(PROMPTLY);
+        let reader = write.downgrade(writer).expect("held");
+        sleep(PROMPTLY);
+        assert!(!waiter.is_finished());
+        drop(reader);
+        assert!(promptly("the hand-over", || waiter.join().expect("no panic")).is_held());
+    });
+}
+
+#[test]
+fn downgrade_needs_no_permission_to_write() {
+    in_virtual_time(|sim| {
+        let rights = Permissions::READ | Permissions::CREATE | Permissions::DELETE;
+        let write = WriteLock::new(&TestEnv::new(sim).client(), "/lock").expect("legal");
+        let write = write.acl([Acl::new(rights, "world", "anyone")]);
+        assert!(write.downgrade(write.acquire().expect("free")).expect("held").is_held());
+    });
+}
+
+#[test]
+fn downgrade_keeps_a_revocation_and_listens_for_later_ones() {
+    for (before, after) in [(false, false), (true, false), (false, true)] {
+        in_virtual_time(|sim| {
+            let write = WriteLock::new(&TestEnv::new(sim).client(), "/lock").expect("legal");
+            let revoke_if = |is_due: bool| {
+                if is_due {
+                    write.revoke(&write.contenders().expect("listed")[0]).expect("there");
+                }
+            };
+            let writer = write.acquire().expect("free");
+            writer.revocation().expect("held");
+            revoke_if(before);
+            let reader = write.downgrade(writer).expect("held");
+            revoke_if(after);
+            assert_eq!(reader.wait_stop(PROMPTLY), before || after);
         });
     }
 }

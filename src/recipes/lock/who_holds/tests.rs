@@ -196,7 +196,7 @@ fn readers_share_and_wait_for_the_last_writer_before() {
         writer("c__lock__0000000003"),
         LockDecision::Wait { predecessor: "b__rlock__0000000002" }
     );
-    // Kazoo's plain lock ignores the readers.
+    // Readers count only among the rivals.
     assert_eq!(decide(&names, "c__lock__0000000003", EXCLUSIVE, 1), LockDecision::Held);
     assert_eq!(
         reader("_c_e-__READ__0000000005"),
