@@ -8,7 +8,7 @@ use crate::path;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::curator_order;
-use crate::recipes::lock::who_holds::NamePattern;
+use crate::recipes::lock::who_holds::{ContenderName, NamePattern};
 
 /// Logs a warning if a child does not fit a contender whose name has `own_mark`. `own_name` is the
 /// contender's node, if it has one. A client warns once for each path and kind of mismatch.
@@ -86,6 +86,11 @@ fn mismatch(name: &str, own_mark: &str, own_name: Option<&str>) -> Option<Mismat
             is_own || family.waits_for_default_lock && own_mark == NamePattern::KAZOO_LOCK.text;
         return if waits { None } else { Some(Mismatch::OtherFamily(family)) };
     }
+    if ContenderName::parse(name, &[NamePattern::APACHE_LOCK, NamePattern::APACHE_SESSION])
+        .is_some()
+    {
+        return Some(Mismatch::OtherFamily(&APACHE));
+    }
     // Digits beyond the parent's counter are no sequence number, but an id or a time.
     let own_number = own_name.and_then(path::sequence).filter(|number| *number < i32::MAX)?;
     let is_earlier = (0..own_number).contains(&number);
@@ -129,6 +134,13 @@ static FAMILIES: [NameFamily; 4] = [
         waits_for_default_lock: false,
     },
 ];
+
+static APACHE: NameFamily = NameFamily {
+    marks: &[],
+    origin: "Apache's recipe",
+    counterpart: "another path, or stop those programs first",
+    waits_for_default_lock: false,
+};
 
 /// Behind Curator, a contender has a name that Kazoo does not know.
 static KAZOO_BESIDE_CURATOR: NameFamily = NameFamily {

@@ -80,8 +80,26 @@ impl<'p> NamePattern<'p> {
     pub(crate) const CURATOR_READ: Self = Self::new("__READ__", ContenderKind::Shared);
     /// Curator `LeaderLatch`.
     pub(crate) const CURATOR_LATCH: Self = Self::new("-latch-", ContenderKind::Exclusive);
+    /// The recipe on Apache's page, which has no text before the pattern.
+    pub(crate) const APACHE_LOCK: Self = Self::new("lock-", ContenderKind::Exclusive);
+    /// Apache's Java and C recipes, whose names are `x-<session id>-<number>`.
+    pub(crate) const APACHE_SESSION: Self = Self::new("x-", ContenderKind::Exclusive);
     /// Curator `InterProcessSemaphoreV2`.
     pub(crate) const CURATOR_LEASE: Self = Self::new("-lease-", ContenderKind::Lease);
+
+    /// Whether a name with this `prefix` before its number matches. Apache's patterns are strict,
+    /// because a program may keep other sequential nodes below a lock.
+    fn matches(&self, prefix: &str) -> bool {
+        match self.text {
+            "lock-" => prefix == self.text,
+            "x-" => {
+                let id = prefix.strip_prefix(self.text).and_then(|rest| rest.strip_suffix('-'));
+                let digits = id.map(|id| id.strip_prefix('-').unwrap_or(id));
+                digits.is_some_and(|it| !it.is_empty() && it.bytes().all(|b| b.is_ascii_hexdigit()))
+            }
+            text => prefix.ends_with(text),
+        }
+    }
 }
 
 /// The exclusive contenders of all libraries. They are the rivals of a reader.
@@ -90,6 +108,8 @@ pub(crate) const EXCLUSIVE: &[NamePattern<'static>] = &[
     NamePattern::CURATOR_LOCK,
     NamePattern::CURATOR_WRITE,
     NamePattern::CURATOR_LATCH,
+    NamePattern::APACHE_LOCK,
+    NamePattern::APACHE_SESSION,
 ];
 
 /// The rivals of a lock, a writer and a candidate: the exclusive contenders and the readers.
@@ -100,6 +120,8 @@ pub(crate) const EXCLUSIVE_AND_SHARED: &[NamePattern<'static>] = &[
     NamePattern::CURATOR_WRITE,
     NamePattern::CURATOR_READ,
     NamePattern::CURATOR_LATCH,
+    NamePattern::APACHE_LOCK,
+    NamePattern::APACHE_SESSION,
 ];
 
 /// The rivals of a lease.
@@ -120,7 +142,7 @@ impl<'a> ContenderName<'a> {
             // A `-` before the digits may be the end of the pattern or the sign of the number. Use
             // the split whose prefix ends with the pattern.
             let mut cuts = path::sequence_splits(name);
-            let (_, sequence) = cuts.find(|(prefix, _)| prefix.ends_with(pattern.text))?;
+            let (_, sequence) = cuts.find(|(prefix, _)| pattern.matches(prefix))?;
             Some(Self { name, kind: pattern.kind, sequence })
         })
     }

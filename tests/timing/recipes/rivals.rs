@@ -134,3 +134,17 @@ fn downgrade_keeps_a_revocation_and_listens_for_later_ones() {
         });
     }
 }
+
+#[test]
+fn lock_waits_for_the_contenders_of_apache_but_not_for_other_children() {
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        let rivals = ["lock-", "x-0100000a2b3c0001-", "x-72057594037927936-", "x--7205759403792-"];
+        for name in rivals.into_iter().chain(["member-", "block-", "x-ray-", "x-"]) {
+            let node = contend(&zk, name);
+            let is_free = lock(&zk).try_acquire().expect("answered").is_some();
+            assert_eq!(is_free, !rivals.contains(&name), "{name}");
+            zk.delete(&node, Version::Any).expect("there");
+        }
+    });
+}

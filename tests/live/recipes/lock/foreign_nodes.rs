@@ -34,7 +34,7 @@ fn mismatch_is_logged_once_with_its_cure() {
         let client = env.client();
         for (name, style, cure) in [
             ("n-", NameStyle::Kazoo, "stop the programs"),
-            ("lock-", NameStyle::Curator, "stop the programs"),
+            ("lock-", NameStyle::Curator, "stop those programs"),
             ("latch-host7-", NameStyle::Curator, "stop the programs"),
             ("_c_2-__READ__", NameStyle::Kazoo, "WriteLock with NameStyle::Curator"),
             ("_c_1-latch-", NameStyle::Curator, "an Election with NameStyle::Curator"),
