@@ -152,7 +152,7 @@ const RECIPES: [(&str, usize, Cycle); 14] = [
     }),
 ];
 
-/// A client whose session needs no heartbeat during a test.
+/// A client whose first heartbeat comes after 10 s.
 fn quiet_client(env: &TestEnv, proxy: &Proxy) -> Client {
     env.through(proxy).session_timeout(HOUR).connect().expect("serves")
 }
@@ -280,8 +280,8 @@ fn guard_that_is_only_printed_costs_no_further_request() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let proxy = env.proxy();
-        let client = quiet_client(&env, &proxy);
         let costs = RECIPES.map(|(path, _, cycle)| {
+            let client = quiet_client(&env, &proxy);
             let mut print = |guard: &dyn Guard| {
                 assert!(!format!("{guard:?}").is_empty());
                 sleep(PROMPTLY);
@@ -316,8 +316,8 @@ fn polls_add_one_request_for_each_node_and_leave_no_watch_to_remove() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let proxy = env.proxy();
-        let client = quiet_client(&env, &proxy);
         for (path, _, cycle) in RECIPES {
+            let client = quiet_client(&env, &proxy);
             let idle = || cycle(&client, path, &mut |_| sleep(PROMPTLY)).expect("free");
             idle();
             let mut expected = sent_for(&proxy, idle).ops;

@@ -61,7 +61,7 @@ fn listening_ends_with_the_guard() {
         let guard = lock(&client).acquire().expect("free");
         drop(guard.revocation().expect("held"));
         thread::sleep(LIMIT);
-        assert_eq!(client.watch_count(), 1);
+        assert_eq!(client.watch_count(), 2, "for a revocation and for the deletion");
 
         guard.release().expect("held");
         eventually("no watch is left", PROMPTLY, || client.watch_count() == 0);

@@ -126,7 +126,9 @@ fn locking_queue_costs_few_round_trips_however_many_items() {
 
         let queue = LockingQueue::new(&client, "/many").expect("legal");
         queue.put_many(["x"; 91]).expect("put");
-        let _first = queue.get().expect("there");
+        let first = queue.get().expect("there");
+        // Otherwise a heartbeat would set its watch in the middle of the count.
+        assert!(first.is_held() && client.exists("/").is_ok());
         let mut held = Vec::new();
         // A client that holds an item measures the replies first, which costs a round trip.
         assert_eq!(trips(&proxy, || held = queue.try_get_many(100).expect("answered")), 3 + 1);

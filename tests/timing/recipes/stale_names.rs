@@ -10,7 +10,7 @@ use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv, is_late, ms};
 use crate::in_virtual_time;
-use crate::support::proxy::{Pick, Proxy, Seen, Way};
+use crate::support::proxy::{Kind, Pick, Proxy, Seen, Way};
 use crate::support::wire::op::{ADD_WATCH, GET_CHILDREN2, GET_DATA};
 
 const ITEMS: &str = "/items";
@@ -120,7 +120,10 @@ impl Setup {
         }
         let held = self.locking.get_many(max).expect("items");
         let numbers = held.iter().map(|held| number(held.data())).collect();
-        held.into_iter().for_each(|held| held.consume().expect("held"));
+        // Items that are held for many round trips would add the requests of their watches.
+        std::thread::scope(|threads| {
+            held.into_iter().for_each(|held| _ = threads.spawn(|| held.consume().expect("held")));
+        });
         numbers
     }
 
@@ -135,6 +138,10 @@ impl Setup {
         let seen = self.proxy.seen();
         // The proxy sees a reply before it delays the reply.
         let is_backoff = |frames: &&[Seen]| frames[1].at - frames[0].at > ROUND_TRIP + MIN_BACKOFF;
+        // The watch of a hold has the same opcode, and a longer path.
+        let is_listing = |frame: &&Seen| {
+            (frame.way, frame.kind) == (Way::ToServer, Kind::Op(GET_CHILDREN2)) && frame.bytes < 30
+        };
         let counts = self.proxy.counts();
         // A locking queue also lists its holds, and needs a round trip for each `consume`.
         let lists_per_listing = if self.is_locking { 2 } else { 1 };
@@ -142,7 +149,7 @@ impl Setup {
         Cost {
             extra_round_trips: counts.round_trips - usual_round_trips * expected.len(),
             backoffs: seen.windows(2).filter(is_backoff).count(),
-            listings: counts.to_server.ops.get(&GET_CHILDREN2).unwrap_or(&0) / lists_per_listing,
+            listings: seen.iter().filter(is_listing).count() / lists_per_listing,
         }
     }
 }
