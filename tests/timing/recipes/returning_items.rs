@@ -4,7 +4,7 @@ use std::thread;
 
 use zookeeper_blocking::recipes::{LockingQueue, queue::HeldItem};
 use zookeeper_blocking::testing::Direction;
-use zookeeper_blocking::{Transaction, Version};
+use zookeeper_blocking::{Acl, Client, Permissions, Transaction, Version};
 
 use super::env::{TestEnv, ms, patience};
 use crate::in_virtual_time;
@@ -73,4 +73,31 @@ fn same_item_comes_again_after_a_release() {
         let next = next_after(&TestEnv::new(sim), &["one", "two"], release);
         assert_eq!(next.expect("an item"), b"one");
     });
+}
+
+#[test]
+fn requeued_item_stays_private() {
+    let without_admin =
+        Permissions::READ | Permissions::WRITE | Permissions::DELETE | Permissions::CREATE;
+    // The permissions of the consumer, whether its handle has the ACL, and whether the item moves.
+    for (rights, has_acl, moves) in [
+        (Permissions::ALL, false, true),
+        (without_admin, true, true),
+        (without_admin, false, false),
+    ] {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let zk = Client::builder(&env.zk.connect_string()).auth("digest", "shop:word");
+            let open = LockingQueue::new(&zk.connect().expect("serves"), "/queue").expect("legal");
+            let private = open.clone().acl([Acl::digest("shop", "word", rights)]);
+            private.put_many(["one", "two"]).expect("put");
+            let consumer = if has_acl { &private } else { &open };
+            assert_eq!(consumer.get().expect("free").requeue().is_ok(), moves);
+
+            let items = consumer.get_many(2).expect("both are free");
+            assert_eq!(items[usize::from(moves)].data(), b"one");
+            let stranger = env.client();
+            assert!(items.iter().all(|item| stranger.get_data(item.path()).is_err()));
+        });
+    }
 }
