@@ -13,6 +13,8 @@
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
 //! | [`renewal`] | replacing a node whose sequence numbers are used up |
+//! | [`first_value`] | the first value of a node that exists as an empty parent |
+//! | [`overwrite`] | a write that a late write cannot undo |
 //! | [`race`] | help for a call that keeps losing a race |
 //! | [`worker`] | a background thread that belongs to a handle |
 //! | [`waitable`] | a value that threads share, and whose changes they can wait for |
@@ -34,6 +36,7 @@
 
 pub(crate) mod children;
 pub(crate) mod clock;
+pub(crate) mod first_value;
 pub(crate) mod freshness;
 pub(crate) mod held_node;
 pub(crate) mod json;
@@ -41,6 +44,7 @@ pub(crate) mod lost_guards;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
 mod node_probe;
+pub(crate) mod overwrite;
 pub(crate) mod problem;
 pub(crate) mod problem_log;
 pub(crate) mod protected_node;

@@ -25,6 +25,7 @@ use crate::io::registry::Registered;
 use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
+use crate::recipes::common::first_value::{self, FirstWrite};
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::race::{NO_OTHER_WRITERS, Node, Outcome, Race, Writer};
 use crate::recipes::common::target::Target;
@@ -236,8 +237,8 @@ impl AtomicValue {
     }
 
     /// Creates the node with this value if it does not exist. Returns whether it did. This is
-    /// Curator's `initialize`. Unlike Kazoo's default value, it does not apply to an existing empty
-    /// node, such as the parent of another recipe.
+    /// Curator's `initialize`. It does not apply to an existing empty node, such as the parent of
+    /// another recipe, because an empty value looks the same.
     ///
     /// # Errors
     /// See [`update`](Self::update).
@@ -422,25 +423,57 @@ impl AtomicValue {
     pub(crate) fn try_set(&self, expected: &Stat, value: &[u8]) -> Result<bool> {
         self.target.run(self.target.deadline(), "try_set", |call| {
             loop {
+                // `expected` can be of any age, and no write can name a czxid.
+                if !self.is_unchanged(Some(expected), call)? {
+                    return Ok(false);
+                }
                 let outcome =
                     self.compare_and_set(Some(expected), value, Repeat::IfNotApplied, call)?;
                 if outcome != CasOutcome::NotApplied {
                     return Ok(true);
                 }
-                // If the node is unchanged, the write was lost with its connection.
-                match self.read(call)?.stat {
-                    Some(current) if is_same_data(&current, expected) => {}
-                    _ => return Ok(false),
+            }
+        })
+    }
+
+    /// Like [`initialize`](Self::initialize), for a value that is never empty. So an empty node that
+    /// was never written counts as missing.
+    pub(super) fn initialize_number(&self, value: &[u8]) -> Result<bool> {
+        self.target.run(self.target.deadline(), "initialize", |call| {
+            loop {
+                match self.create(value, call) {
+                    Err(error) if error.is_node_exists() => {}
+                    created => return created.map(|()| true),
+                }
+                let Target { client, path, .. } = &self.target;
+                let found = call.read_after_sync(client, || call.exists(client, path))?;
+                let stat = match found {
+                    Existence::Absent => continue,
+                    Existence::Present(stat) if stat.data_length == 0 && stat.version == 0 => stat,
+                    Existence::Present(_) | Existence::Hidden => return Ok(false),
+                };
+                match self.compare_and_set(Some(&stat), value, Repeat::IfNotApplied, call) {
+                    Ok(CasOutcome::Applied(_)) => return Ok(true),
+                    Ok(CasOutcome::NotApplied) => {}
+                    Err(error) if error.code() == Some(Code::NoAuth) => return Ok(false),
+                    Err(error) => return Err(error),
                 }
             }
         })
     }
 
-    /// Returns the value and the node's stat. Creates the node with `seed` if it is missing.
+    /// Returns the value and the node's stat. Stores `seed` first if the node has no value yet.
     pub(crate) fn get_or_create(&self, seed: &[u8]) -> Result<(Vec<u8>, Stat)> {
         self.target.run(self.target.deadline(), "get", |call| {
             loop {
                 if let Node { data, stat: Some(stat) } = self.read(call)? {
+                    let Target { client, path, .. } = &self.target;
+                    if first_value::is_missing(&data, &stat)
+                        && first_value::write(client, path, seed, &call.auxiliary())?
+                            == FirstWrite::Changed
+                    {
+                        continue;
+                    }
                     return Ok((data, stat));
                 }
                 match self.create(seed, &call.auxiliary()) {

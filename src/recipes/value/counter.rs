@@ -303,12 +303,13 @@ impl<N: Number> Counter<N> {
         self.value.set((self.format.encode)(number))
     }
 
-    /// See [`AtomicValue::initialize`].
+    /// Stores `number` if the node does not exist, or is empty and was never written, as the parent of
+    /// another recipe is. Returns whether it did.
     ///
     /// # Errors
     /// See [`AtomicValue::initialize`].
     pub fn initialize(&self, number: N) -> Result<bool> {
-        self.value.initialize((self.format.encode)(number))
+        self.value.initialize_number(&(self.format.encode)(number))
     }
 
     /// See [`AtomicValue::cancel`].

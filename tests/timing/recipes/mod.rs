@@ -33,6 +33,7 @@ mod rivals;
 mod round_trips;
 mod silence;
 mod stale_names;
+mod stored_numbers;
 mod subscriptions;
 mod values;
 mod waits;
