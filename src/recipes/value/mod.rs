@@ -58,6 +58,8 @@ pub(crate) mod codec;
 pub(crate) mod configuration;
 pub(crate) mod counter;
 mod first_read;
+#[cfg(feature = "serde")]
+mod json;
 pub(crate) mod modeled;
 pub(crate) mod shared_count;
 

@@ -99,6 +99,7 @@ fn update_loses_what_the_codec_has_not_read() {
     let text: Modeled<String> = Modeled::new(&client, "/text", Codec::text()).expect("legal");
     assert_eq!(text.get().expect("there").0, "a b");
     text.update(|text| Some(text + "c")).expect("there");
+    text.put(&" padded\n".to_owned()).expect_err("it would not come back");
     assert_eq!(client.get_data("/text").expect("there").0, b"a bc");
 }
 
@@ -134,4 +135,23 @@ fn json_is_read_into_any_type_that_serde_reads() {
     limits.insert("c".to_owned(), Vec::new());
     node.put(&limits).expect("there");
     assert_eq!(fresh.wait_change(&known, patience()).as_deref(), Some(&limits));
+}
+
+#[cfg(feature = "serde")]
+#[test]
+fn update_keeps_the_members_of_a_newer_program() {
+    #[derive(serde::Deserialize, serde::Serialize)]
+    struct Settings {
+        limit: u32,
+    }
+    let env = TestEnv::new();
+    let client = env.client();
+    client
+        .call(zookeeper_blocking::op::Create::new("/s").data(r#"{"limit":1,"zone":"a"}"#))
+        .expect("new");
+    let node = Modeled::new(&client, "/s", Codec::json()).expect("legal");
+    node.update(|it: Settings| Some(Settings { limit: it.limit + 1 })).expect("there");
+    assert_eq!(client.get_data("/s").expect("there").0, br#"{"limit":2,"zone":"a"}"#);
+    node.set(&Settings { limit: 3 }, Version::Any).expect("there");
+    assert_eq!(client.get_data("/s").expect("there").0, br#"{"limit":3}"#);
 }

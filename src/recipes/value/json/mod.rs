@@ -1,0 +1,30 @@
+//! Writes values as JSON, so that nothing is lost.
+
+mod finite;
+mod merge;
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::recipes::value::codec::from_json;
+
+pub(super) fn encode(value: &impl Serialize) -> Result<String, String> {
+    let text = finite::check(value).and_then(|()| serde_json::to_string(value));
+    text.map_err(|error| error.to_string())
+}
+
+/// Encodes the `value` that replaces `stored`, with the members of `stored` that `T` does not know.
+pub(super) fn encode_update<T: Serialize + DeserializeOwned>(
+    stored: &[u8],
+    value: &T,
+) -> Result<Vec<u8>, String> {
+    let stored = std::str::from_utf8(stored).map_err(|error| error.to_string())?;
+    // A decoder's message may quote the data.
+    let recode = |text: &str| {
+        let value: T = from_json(text.as_bytes()).map_err(|_| "the value cannot be read back")?;
+        serde_json::to_string(&value).map_err(|error| error.to_string())
+    };
+    merge::merge(stored, encode(value)?, &recode).map(String::into_bytes)
+}
