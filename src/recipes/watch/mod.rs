@@ -47,6 +47,7 @@
 
 pub(crate) mod blocking;
 pub(crate) mod callback;
+pub(crate) mod kept_read;
 pub(crate) mod node_watch;
 pub(crate) mod snapshot;
 pub(crate) mod subscription;

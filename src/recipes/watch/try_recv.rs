@@ -1,5 +1,12 @@
 //! What the `try_recv` methods of watches return.
 
+use crate::client::call::Call;
+use crate::client::call::wait::Signal;
+use crate::error::{RecipeError, Result};
+use crate::io::handoff::waiters::Waiters;
+use crate::recipes::common::target::Target;
+use crate::session::state::SessionState;
+
 /// The result of `try_recv` of a [`DataWatch`](crate::recipes::DataWatch), a
 /// [`ChildrenWatch`](crate::recipes::ChildrenWatch) or an
 /// [`Observer`](crate::recipes::election::Observer).
@@ -36,5 +43,45 @@ impl<T> TryRecv<T> {
             Some(None) => Self::Absent,
             Some(Some(state)) => Self::Present(state),
         }
+    }
+}
+
+/// Runs the `work` of a `try_recv`. If the caller already `has_state`, returns `None` as soon as the
+/// client has no connection.
+pub(crate) fn unless_reconnecting<T>(
+    target: &Target,
+    has_state: bool,
+    call: &Call<'_>,
+    work: impl FnOnce(&Call<'_>) -> Result<Option<T>>,
+) -> Result<Option<T>> {
+    let reconnecting = Reconnecting(target);
+    if !has_state {
+        return work(call);
+    } else if reconnecting.is_set() {
+        return Ok(None);
+    }
+    match work(&call.interrupted_by(&reconnecting)) {
+        // Unless the caller has cancelled, the cause is the signal, which may be over again.
+        Err(error) if error.recipe() == Some(&RecipeError::Cancelled) => {
+            call.check().map(|()| None)
+        }
+        received => received,
+    }
+}
+
+struct Reconnecting<'a>(&'a Target);
+
+impl Signal for Reconnecting<'_> {
+    fn is_set(&self) -> bool {
+        match self.0.client.state() {
+            SessionState::Expired => {
+                self.0.client.session().is_err_and(|it| self.0.client.scope().survives_expiry(&it))
+            }
+            state => !state.is_connected() && !state.is_terminal(),
+        }
+    }
+
+    fn waiters(&self) -> &Waiters {
+        &self.0.client.shared().waiters
     }
 }

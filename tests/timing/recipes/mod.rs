@@ -23,6 +23,7 @@ mod polled_guards;
 mod progress;
 mod queues;
 mod reads_in_flight;
+mod receivers;
 mod refusals;
 mod repeated_keeps;
 mod restores;

@@ -1,0 +1,142 @@
+//! Watches with clones, with short timeouts, and in outages.
+
+use std::thread::{self, sleep};
+use std::time::Instant;
+
+use zookeeper_blocking::recipes::watch::TryRecv;
+use zookeeper_blocking::recipes::{ChildrenWatch, DataWatch, Election, SharedCount};
+use zookeeper_blocking::{Result, Version};
+
+use super::env::{HOUR, LIMIT, PROMPTLY, TestEnv, assert_late, ms, promptly};
+use crate::in_virtual_time;
+use crate::support::proxy::Way;
+
+#[test]
+fn each_clone_receives_the_last_state() {
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        let (count, names) =
+            (SharedCount::new(&zk, "/node", 0).unwrap(), ChildrenWatch::new(&zk, "/node").unwrap());
+        let (counts, lists) = ([count.clone(), count], [names.clone(), names]);
+        for number in 1..3 {
+            counts[0]
+                .set(number)
+                .and_then(|()| zk.ensure_path(&format!("/node/{number}")))
+                .unwrap();
+            for (count, list) in counts.iter().zip(&lists) {
+                assert_eq!(count.recv_timeout(LIMIT).expect("a change"), number);
+                let children = list.recv_timeout(LIMIT).expect("a change").expect("a node");
+                assert_eq!(children.names.len(), number as usize);
+            }
+        }
+    });
+}
+
+#[test]
+fn new_clone_continues_where_the_others_are_and_an_idle_one_reports_their_freshness() {
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        zk.ensure_path("/node").expect("created");
+        let watch = DataWatch::new(&zk, "/node").expect("legal");
+        assert!(!watch.is_fresh());
+        watch.clone().recv().expect("the first state");
+        assert_late(watch.clone().recv_timeout(LIMIT));
+        assert!(watch.is_fresh());
+        zk.set_data("/node", "new", Version::Any).expect("there");
+        assert!(!watch.is_fresh());
+        assert_eq!(watch.clone().recv().expect("a change").expect("a node").data, b"new");
+        assert!(watch.is_fresh());
+    });
+}
+
+#[test]
+fn loop_of_waits_below_a_round_trip_receives_and_keeps_its_timeout() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let zk = env.through(&proxy).connect().expect("serves");
+        let election = Election::new(&zk, "/leader").expect("legal");
+        let _leadership = election.campaign().expect("alone");
+        proxy.delay(Way::ToClient, ms(200));
+        let (missing, names) =
+            (DataWatch::new(&zk, "/missing").unwrap(), ChildrenWatch::new(&zk, "/leader").unwrap());
+        let (count, observer) = (SharedCount::new(&zk, "/count", 0).unwrap(), election.observe());
+        let waits: [&dyn Fn() -> Result<()>; 4] = [
+            &|| missing.recv_timeout(ms(20)).map(drop),
+            &|| names.recv_timeout(ms(20)).map(drop),
+            &|| count.recv_timeout(ms(20)).map(drop),
+            &|| observer.recv_timeout(ms(20)).map(drop),
+        ];
+        for wait in waits {
+            let succeeds = |_| {
+                let since = Instant::now();
+                let received = wait();
+                assert!(since.elapsed() < ms(100));
+                received.is_ok()
+            };
+            assert!((0..100).any(succeeds));
+        }
+    });
+}
+
+#[test]
+fn read_that_was_kept_gives_way_to_a_newer_state() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let count =
+            SharedCount::new(&env.through(&proxy).connect().expect("serves"), "/count", 0).unwrap();
+        count.set(1).expect("answered");
+        proxy.delay(Way::ToClient, ms(200));
+        assert_late(count.recv_timeout(ms(20)));
+        sleep(PROMPTLY);
+        count.set(2).expect("answered");
+        assert_eq!(count.recv().expect("a state"), 2);
+    });
+}
+
+#[test]
+fn poll_does_not_wait_for_a_connection_after_its_first_state() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let zk = env.through(&proxy).connect().expect("serves");
+        let (watch, observer) =
+            (DataWatch::new(&zk, "/node").unwrap(), Election::new(&zk, "/node").unwrap().observe());
+        let are_unchanged = || -> Result<_> {
+            Ok([
+                watch.try_recv()? == TryRecv::Unchanged,
+                observer.try_recv()? == TryRecv::Unchanged,
+            ])
+        };
+        assert_eq!(are_unchanged().expect("answered"), [false; 2]);
+        let _leadership = Election::new(&zk, "/node").unwrap().campaign().expect("alone");
+        proxy.refuse();
+        proxy.cut();
+        assert_eq!(promptly("the polls", are_unchanged).expect("no error"), [true; 2]);
+        proxy.accept();
+        zk.sync("/").expect("connected again");
+        assert_eq!(are_unchanged().expect("answered"), [false; 2]);
+        zk.close().expect("closed");
+        assert!(watch.try_recv().is_err() && observer.try_recv().is_err());
+    });
+}
+
+#[test]
+fn new_connection_restarts_the_quiet_time_once() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let watch =
+            ChildrenWatch::new(&env.through(&proxy).connect().expect("serves"), "/").unwrap();
+        let since = Instant::now();
+        let waiter =
+            thread::spawn(move || watch.wait_settled(ms(10_000), HOUR).map(|_| since.elapsed()));
+        for _ in 0..2 {
+            sleep(ms(6_000));
+            proxy.cut();
+        }
+        let took = waiter.join().expect("no panic").expect("settled");
+        assert!((ms(16_000)..ms(19_000)).contains(&took), "{took:?}");
+    });
+}
