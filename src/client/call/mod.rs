@@ -81,6 +81,8 @@ pub(crate) struct CallProgress {
     lost_write: Cell<Option<Error>>,
     /// What the call waits for at present, if that differs from its label.
     awaited: Cell<Option<&'static str>>,
+    /// The caller's deadline, if the call has [a later one](Call::with_first_attempt) for replies.
+    patience: Cell<Option<Instant>>,
     pacer: Cell<RetryPacer>,
     reply_times: ReplyTimes,
 }
@@ -217,6 +219,20 @@ impl<'a> Call<'a> {
     /// Returns a copy of this call with another deadline.
     pub(crate) fn until(&self, deadline: Deadline) -> Self {
         Self { settings: self.settings.until(deadline), ..*self }
+    }
+
+    /// Returns a copy of this call that waits for replies for at least [`MIN_ATTEMPT_TIME`]. Otherwise
+    /// a loop of short waits would never get what is free. Waits for other clients, or for a
+    /// connection, still end at the caller's deadline.
+    pub(crate) fn with_first_attempt(&self) -> Self {
+        let earliest_end = self.settings.started + MIN_ATTEMPT_TIME;
+        match self.deadline().0 {
+            Some(deadline) if deadline < earliest_end && self.has_quorum() => {
+                self.progress.patience.set(Some(deadline));
+                self.until(Deadline(Some(earliest_end)))
+            }
+            _ => *self,
+        }
     }
 
     /// Does `work`, but returns `None` as soon as it would have to wait for other clients.
@@ -383,6 +399,8 @@ impl ReplyTimes {
         self.is_server_silent.set(waited >= min_silence);
     }
 }
+
+const MIN_ATTEMPT_TIME: Duration = Duration::from_secs(1);
 
 /// The error that stands for "would have to wait". [`Call::try_to`] turns it into `None`.
 const WOULD_WAIT_ERROR: RecipeError = RecipeError::TimedOut { awaited: "others" };

@@ -315,14 +315,17 @@ impl Call<'_> {
         if let Some(interrupt) = self.interrupt {
             interrupt.refresh();
         }
+        // Only the wait for a reply has no list.
+        let patience = self.progress.patience.get().filter(|_| !lists.is_empty());
+        let deadline = self.deadline().min(Deadline(patience));
         let lists = lists.iter().copied().chain(self.cancel_waiter_lists());
         let mut found = None;
-        waiters::sleep(lists, until.min(self.deadline()).0, || {
+        waiters::sleep(lists, until.min(deadline).0, || {
             found = ready();
             if found.is_some() || self.is_cancelled() { Some(()) } else { None }
         });
         if found.is_none() {
-            self.check()?;
+            self.until(deadline).check()?;
         }
         Ok(found)
     }

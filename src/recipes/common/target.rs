@@ -109,6 +109,17 @@ impl Target {
         self.client.new_call(task, &self.path).until(deadline).run_cancellable(&self.cancel, work)
     }
 
+    /// Like [`run`](Self::run), for a call that waits for other clients; see
+    /// [`Call::with_first_attempt`].
+    pub(crate) fn run_wait<T>(
+        &self,
+        deadline: Deadline,
+        task: impl Into<CallLabel>,
+        work: impl FnOnce(&Call<'_>) -> Result<T>,
+    ) -> Result<T> {
+        self.run(deadline, task, |call| work(&call.with_first_attempt()))
+    }
+
     /// Runs the `work` of a `try_` method: see [`Call::try_to`]. It waits for the servers, for up
     /// to the call timeout.
     pub(crate) fn try_run<T>(

@@ -307,3 +307,35 @@ fn waiting_for_other_clients_and_for_a_server_end_with_different_errors() {
         assert!(error.is_connection(), "{error:?}");
     });
 }
+
+#[test]
+fn wait_below_a_round_trip_gets_what_is_free_and_does_not_wait_for_others() {
+    use zookeeper_blocking::recipes::{Barrier, Election, Lock, LockingQueue, Queue, Semaphore};
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let zk = env.through(&proxy).connect().expect("serves");
+        proxy.delay(Way::ToClient, ms(60));
+        let short = ms(20);
+        let lock = Lock::new(&zk, "/lock").expect("legal");
+        let _guard = lock.acquire_timeout(short).expect("free");
+        let _leader =
+            Election::new(&zk, "/leader").unwrap().campaign_timeout(short).expect("alone");
+        let _lease =
+            Semaphore::new(&zk, "/leases", 1).unwrap().acquire_timeout(short).expect("free");
+        Barrier::new(&zk, "/gate").unwrap().wait_timeout(short).expect("open");
+        let (queue, jobs) =
+            (Queue::new(&zk, "/queue").unwrap(), LockingQueue::new(&zk, "/jobs").unwrap());
+        queue.put("item").and_then(|_| queue.take_timeout(short)).expect("there");
+        let _job = jobs.put("job").and_then(|_| jobs.get_timeout(short)).expect("there");
+
+        let since = Instant::now();
+        assert_late(lock.acquire_timeout(short));
+        assert_late(queue.take_timeout(short));
+        assert!(since.elapsed() < ms(600), "{:?}", since.elapsed());
+        proxy.hold_both();
+        let since = Instant::now();
+        assert_late(lock.acquire_timeout(short));
+        assert!(since.elapsed() < ms(1_100), "{:?}", since.elapsed());
+    });
+}

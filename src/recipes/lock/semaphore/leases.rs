@@ -29,7 +29,8 @@ impl Semaphore {
         let take = |call: &Call<'_>| {
             self.lock_queue().while_held(call, |lock| self.take_leases(count, &lock, call))
         };
-        self.target.run(deadline, (op, "a lease"), |call| self.acquire_in_call(call, || take(call)))
+        self.target
+            .run_wait(deadline, (op, "a lease"), |call| self.acquire_in_call(call, || take(call)))
     }
 
     pub(super) fn try_acquire_leases(

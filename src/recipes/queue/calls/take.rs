@@ -32,7 +32,7 @@ struct TakePlan {
 impl ItemStore {
     /// Waits for an item, and takes it.
     pub(crate) fn take_one(&self, deadline: Deadline) -> Result<Item> {
-        self.target.run(deadline, ("take", "an item"), |call| {
+        self.target.run_wait(deadline, ("take", "an item"), |call| {
             // A call that waits returns at least one item, so the loop only avoids an `unwrap`.
             loop {
                 if let Some(item) = self.take_in_call(1, WhenEmpty::Wait, None, call)?.pop() {
@@ -50,7 +50,7 @@ impl ItemStore {
         deadline: Deadline,
     ) -> Result<Vec<Item>> {
         let take = |call: &Call<'_>| self.take_in_call(max, WhenEmpty::Wait, None, call);
-        self.target.run(deadline, (op, "an item"), take)
+        self.target.run_wait(deadline, (op, "an item"), take)
     }
 
     /// Takes up to `max` items that are ready now.
