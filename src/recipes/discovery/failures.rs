@@ -24,6 +24,7 @@ pub(super) struct InstanceFailures {
     /// When old errors were last removed. The removal runs at most once per window, not for each
     /// error.
     swept_at: Option<Instant>,
+    last_error_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -37,12 +38,13 @@ struct ErrorCount {
 
 impl InstanceFailures {
     pub(super) fn new(threshold: u32, window: Duration) -> Self {
-        Self { threshold, window, counts: HashMap::new(), swept_at: None }
+        Self { threshold, window, counts: HashMap::new(), swept_at: None, last_error_at: None }
     }
 
     /// Counts an error of this instance.
     pub(super) fn note_error(&mut self, instance: &ServiceInstance, now: Instant) {
         let window = self.window;
+        self.last_error_at = Some(now);
         if self.swept_at.is_none_or(|swept_at| now.saturating_duration_since(swept_at) >= window) {
             self.counts.retain(|_, count| count.is_recent(window, now));
             self.swept_at = Some(now);
@@ -63,6 +65,12 @@ impl InstanceFailures {
                 self.counts.insert(instance.id.clone(), count);
             }
         }
+    }
+
+    /// Whether there was an error, but not in the last second. Without that pause, a loop over dead
+    /// instances would never end.
+    pub(super) fn may_retry_all(&self, now: Instant) -> bool {
+        self.last_error_at.is_some_and(|at| now.saturating_duration_since(at) >= RETRY_PAUSE)
     }
 
     /// Whether the instance has fewer recent errors than the threshold.
@@ -86,6 +94,8 @@ impl ErrorCount {
         now.saturating_duration_since(self.first_error_at) < window
     }
 }
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Curator's defaults.
 const DEFAULT_THRESHOLD: u32 = 2;

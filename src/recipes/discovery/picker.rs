@@ -107,6 +107,8 @@ impl Picker {
 
     /// Returns an instance that is enabled and not down, or `None` if there is none. The search
     /// stops at the first such instance, so its time does not grow with the number of instances.
+    ///
+    /// If all enabled instances are down, it picks among them once it has had no error for 1 s.
     pub fn pick(&self) -> Option<Arc<ServiceInstance>> {
         self.pick_where(|_| true)
     }
@@ -122,12 +124,20 @@ impl Picker {
         &self,
         fit: impl Fn(&ServiceInstance) -> bool,
     ) -> Option<Arc<ServiceInstance>> {
-        let all = self.cache.shared_instances();
         let now = Instant::now();
-        let is_eligible = |instance: &ServiceInstance| {
-            let is_up = instance.enabled && self.failures.lock().is_up(instance, now);
-            is_up && fit(instance)
-        };
+        let is_up = |instance: &ServiceInstance| self.failures.lock().is_up(instance, now);
+        let picked = self.pick_among(|it| it.enabled && is_up(it) && fit(it));
+        if picked.is_none() && self.failures.lock().may_retry_all(now) {
+            return self.pick_among(|it| it.enabled && fit(it));
+        }
+        picked
+    }
+
+    fn pick_among(
+        &self,
+        is_eligible: impl Fn(&ServiceInstance) -> bool,
+    ) -> Option<Arc<ServiceInstance>> {
+        let all = self.cache.shared_instances();
         let is_eligible_at =
             |at: &usize| all.get(*at).is_some_and(|instance| is_eligible(instance));
         let random = || {

@@ -127,3 +127,22 @@ fn stale_list_keeps_nodes_that_share_an_id() {
         assert_eq!(settled(&cache), ("ww".into(), false));
     });
 }
+
+#[test]
+fn picker_returns_to_its_failed_instances_after_a_second_without_an_error() {
+    in_virtual_time(|sim| {
+        let discovery = Discovery::new(&TestEnv::new(sim).client(), "/services").expect("legal");
+        let instances =
+            ["a", "b", "off"].map(|id| ServiceInstance::new("mail").id(id).enabled(id != "off"));
+        let _registered = instances.map(|it| discovery.register(&it).expect("free"));
+        let cache = discovery.open_cache("mail").expect("read");
+        for picker in [Picker::random(&cache), Picker::round_robin(&cache), Picker::sticky(&cache)]
+        {
+            let fail = |_| picker.pick().map(|it| picker.note_error(&it));
+            assert_eq!((0..100).map_while(fail).count(), 4);
+            thread::sleep(ms(1_000));
+            assert!((0..20).all(|_| picker.pick().is_some_and(|it| it.enabled)));
+            assert_eq!((0..100).map_while(fail).count(), 1);
+        }
+    });
+}
