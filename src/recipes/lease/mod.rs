@@ -91,8 +91,8 @@ pub use multi::MultiLease;
 /// * That [`HeldLease::is_held`] is right after the [clock has stood
 ///   still](crate::Session::is_sure), as in a paused virtual machine. Likewise, a clock that runs 1 % slower than the leader's makes
 ///   the lease seem 1 % longer.
-/// * That any time is left when the lease is returned. The lease's time starts with the request,
-///   and an outage can delay the reply. So check [`HeldLease::is_held`] before you start.
+/// * That much time is left when the lease is returned, because its time starts with the request. If
+///   none is left, the call takes the lease once more, and then fails with a timeout.
 /// * That a renewal never waits for another client. A client that finds the lease free holds a lock
 ///   for a moment, and Kazoo's clients do so at every attempt. If such a client fails in that
 ///   moment, the lock is blocked until its session expires. To outlast that, renew more than a

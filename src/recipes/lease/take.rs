@@ -31,6 +31,27 @@ impl Lease {
         sets_watch: bool,
         call: &Call<'_>,
     ) -> Result<Result<HeldLease, LeaseTaken>> {
+        let has_ended = |lease: &HeldLease| lease.end() <= Instant::now();
+        let ended = match self.take_once(renewed, sets_watch, call)? {
+            Ok(lease) if has_ended(&lease) => lease,
+            taken => return Ok(taken),
+        };
+        match self.take_once(renewed.and(Some(&ended)), sets_watch, call)? {
+            Ok(lease) if has_ended(&lease) => {
+                let timeout = Error::Timeout { sent: true, at: call.at() };
+                Err(timeout.with_cause("the lease has twice ended before its reply"))
+            }
+            taken => Ok(taken),
+        }
+    }
+
+    /// Like [`take`](Self::take), but the lease may have ended during a slow write.
+    fn take_once(
+        &self,
+        renewed: Option<&HeldLease>,
+        sets_watch: bool,
+        call: &Call<'_>,
+    ) -> Result<Result<HeldLease, LeaseTaken>> {
         if let Some((fence, retry_at)) = self.find_other_holder(call)? {
             return self.describe_other_lease(fence, retry_at, sets_watch, call).map(Err);
         }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::lease::HeldLease;
 use zookeeper_blocking::recipes::{Lease, MultiLease};
+use zookeeper_blocking::testing::{Direction, Operation, Trigger};
 use zookeeper_blocking::{Applied, Client};
 
 use super::env::{LIMIT, TestEnv, ms, patience};
@@ -137,5 +138,26 @@ fn lease_ends_less_than_two_seconds_early() {
         let end_s = own.holder().expect("answered").expect("one").end_s;
         let early = written_ms + 600_000 - end_s * 1_000;
         assert!((0..2_000).contains(&early), "{early} ms");
+    });
+}
+
+#[test]
+fn lease_that_ends_before_its_reply_is_taken_once_more() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        let lease = lease(&network.client().expect("serves"), "ann", LIMIT);
+        let delay_write = || {
+            let record = Trigger::new(Operation::Create, "/lock/lease_holder");
+            network.before(record, || thread::sleep(LIMIT + ms(200))).expect("a thread");
+        };
+        delay_write();
+        let held = take(&lease).expect("free");
+        assert!(held.is_held());
+        delay_write();
+        assert!(held.renew().expect("answered").expect("still ours").is_held());
+
+        network.delay(Direction::ToClient, LIMIT);
+        assert!(lease.try_acquire().expect_err("each attempt is too slow").is_timeout());
     });
 }
