@@ -70,8 +70,7 @@ use crate::recipes::common::waitable::Waitable;
 ///   should collect all news with [`try_wait`](Self::try_wait) before it works on them. For nodes
 ///   that are written faster than they can be read, use a [`Cache`](super::Cache).
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
-///   no server knows. If the node before the first wildcard does not exist at the start, not even
-///   `Unclear` is reported.
+///   no server knows.
 /// * To notice that data was lost while no `Glob` was open, once the servers have passed your
 ///   `zxid` again. A restored ensemble does that at once. So after a restore, start from the zxid
 ///   0.

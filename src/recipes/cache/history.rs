@@ -67,7 +67,7 @@ pub enum GlobChange {
         stat: Stat,
     },
     /// Some nodes below this one may have been deleted: children changed while no `Glob` was open.
-    /// The root is also reported if it was deleted while the `Glob` first read the nodes, or if
+    /// The root is also reported if it is missing when the `Glob` first reads the nodes, or if
     /// more than 10,000 deletions were waiting for a caller. Compare the nodes that you know with
     /// those that exist. New nodes are reported separately.
     ///
@@ -174,7 +174,12 @@ impl History {
         }
     }
 
-    pub(crate) fn note_filled(&mut self) {
+    pub(crate) fn note_filled(&mut self, nodes: &NodeStore) {
+        // A missing root may have been deleted by any transaction so far.
+        if !self.is_filled && self.initial_child_lists.is_empty() && nodes.get(&self.root).is_none()
+        {
+            self.initial_child_lists.insert((self.known_zxid, self.root.clone(), 0));
+        }
         self.is_filled = true;
     }
 
@@ -450,7 +455,7 @@ mod tests {
         table.history.note_listed(&"/a/x".into(), &stat(3, 9));
         table.put("/a/x", 3, 8);
         table.history.settle_up_to(9);
-        table.history.note_filled();
+        table.history.note_filled(&table.nodes);
         table.history.note_listed(&"/a".into(), &stat(2, 12));
         table.history.settle_up_to(12);
         assert_eq!(table.next(0), news(8, &["+/a/x"]));
@@ -470,7 +475,7 @@ mod tests {
         table.put("/a/x", 8, 8);
         table.put("/a/x/y", 9, 9);
         table.history.settle_up_to(9);
-        table.history.note_filled();
+        table.history.note_filled(&table.nodes);
         assert_eq!(table.next(5), news(8, &["+/a/x", "?/a"]));
         assert_eq!(table.next(8), news(9, &["+/a/x/y"]));
         // Somebody who comes with 8 from elsewhere may have known other children of it.
@@ -488,7 +493,7 @@ mod tests {
         table.history.note_listed(&"/a".into(), &Stat { czxid: 2, pzxid: 3, ..Stat::default() });
         table.history.note_missing("/a/x");
         table.history.note_missing("/a");
-        table.history.note_filled();
+        table.history.note_filled(&table.nodes);
         assert_eq!(table.next(5), news(5, &["?/a"]));
         table.history.note_missing("/a");
         assert_eq!(table.next(5), None, "by now each deletion is known");

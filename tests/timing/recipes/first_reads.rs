@@ -56,3 +56,20 @@ fn wait_fresh_ends_with_the_first_read_with_a_comparison_and_with_the_client() {
         }
     });
 }
+
+#[test]
+fn resumed_glob_reports_its_deleted_root_once() {
+    use zookeeper_blocking::recipes::{Glob, cache::GlobChange};
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        zk.ensure_path("/svc/mail/addr").expect("created");
+        let saved = Glob::open(&zk, "/svc/*/addr").expect("read").zxid();
+        zk.delete_recursive("/svc").expect("there");
+        let glob = Glob::open(&zk, "/svc/*/addr").expect("read");
+        let news = glob.try_wait(saved).expect("open").expect("news");
+        assert_eq!(news.changes, [GlobChange::Unclear { path: "/svc".into() }]);
+        for from in [0, news.zxid, glob.zxid()] {
+            assert_eq!(glob.try_wait(from).expect("open"), None);
+        }
+    });
+}

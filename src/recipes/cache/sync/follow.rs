@@ -101,6 +101,10 @@ impl Follower {
                 FollowState::Filling(session) => {
                     self.watches.run(sync, session, turn)?;
                     sync.forget_large_reply();
+                    // Without a root, no stat shows how far the servers have come.
+                    if sync.tree.lock().nodes.get(&sync.root).is_none() {
+                        sync.seen_zxid.set(sync.seen_zxid.get().max(session.last_zxid()));
+                    }
                     sync.tree
                         .change(|tree| tree.watch_events = Some(self.watches.events().clone()));
                     self.schedule_comparison(sync);

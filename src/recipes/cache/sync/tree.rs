@@ -224,7 +224,7 @@ impl Tree {
     pub(super) fn note_filled(&mut self) {
         self.is_filled = true;
         if let Some(history) = &mut self.history {
-            history.note_filled();
+            history.note_filled(&self.nodes);
         }
     }
 
