@@ -11,9 +11,11 @@ use std::sync::Arc;
 use crate::path;
 use crate::proto::code::Code;
 
+mod attachment;
 mod connect;
 mod recipe;
 
+pub(crate) use attachment::Attachment;
 pub(crate) use connect::{
     ConnectError, describe_failed_hosts, describe_other_protocol, describe_refused_scheme,
 };
@@ -47,6 +49,7 @@ pub struct At {
     may_be_applied: bool,
     /// Whether the call was refused because its lock, lease or item is no longer held.
     is_hold_lost: bool,
+    attachment: Attachment,
 }
 
 impl At {
@@ -61,6 +64,7 @@ impl At {
             cause: None,
             may_be_applied: false,
             is_hold_lost: false,
+            attachment: Attachment::default(),
         })
     }
 
@@ -671,6 +675,17 @@ impl Error {
     /// If the lock is already lost or the client has ended, returns the error unchanged.
     pub(crate) fn continued_in_background(self) -> Self {
         if self.is_lost() || self.is_terminal() { self } else { self.mark_maybe_applied() }
+    }
+
+    pub(crate) fn attachment(&self) -> Option<&Attachment> {
+        self.at().map(|at| &at.attachment)
+    }
+
+    pub(crate) fn with_attachment(mut self, attachment: Attachment) -> Self {
+        if let Some(at) = self.at_mut() {
+            at.attachment = attachment;
+        }
+        self
     }
 
     fn at_mut(&mut self) -> Option<&mut Box<At>> {

@@ -329,6 +329,11 @@ impl<'a> Call<'a> {
     /// Converts the error of one step to the error of the whole call.
     #[cold]
     pub(in crate::client) fn finish(&self, error: Error) -> Error {
+        let attachment = error.attachment().cloned().unwrap_or_default();
+        self.describe(error).with_attachment(attachment)
+    }
+
+    fn describe(&self, error: Error) -> Error {
         let error = match (self.progress.lost_write.take(), error.with_maybe_applied(false)) {
             // A cancel or a timeout would hide the lost write, so report the lost write instead.
             (

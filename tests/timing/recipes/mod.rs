@@ -13,6 +13,7 @@ mod failed_work;
 mod first_reads;
 mod hand_overs;
 mod idle_watches;
+mod items_in_doubt;
 mod large_replies;
 mod leases;
 mod locks;

@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use crate::client::call::Call;
 use crate::deadline::Deadline;
-use crate::error::{Applied, At, Error, RecipeError, Result};
+use crate::error::{Applied, At, Attachment, Error, RecipeError, Result};
 use crate::recipes::queue::calls::removal::{NodeRemoval, RemovalOutcome};
 use crate::recipes::queue::calls::taker::{AfterConflict, SkipPolicy, Taker, WhenEmpty};
 use crate::recipes::queue::item::Item;
@@ -27,6 +27,17 @@ use crate::recipes::queue::store::{ItemStore, MAX_BATCH_LEN};
 struct TakePlan {
     items: Vec<Item>,
     removals: Vec<NodeRemoval>,
+}
+
+impl Error {
+    /// Returns the items that a take from a [`Queue`](crate::recipes::Queue) may have removed, if its
+    /// [outcome is unknown](crate::guide::failure#an-outcome-is-unknown). Empty for any other error.
+    ///
+    /// Process or put them again, unless an item must never be processed twice: another consumer may
+    /// have taken them instead, or they may still be in the queue.
+    pub fn items_in_doubt(&self) -> &[Item] {
+        self.attachment().and_then(Attachment::get).map_or(&[], Vec::<Item>::as_slice)
+    }
 }
 
 impl ItemStore {
@@ -103,8 +114,18 @@ impl ItemStore {
             let call =
                 if items.is_empty() { taker.reader.call.auxiliary() } else { *taker.reader.call };
             let started = Instant::now();
-            let outcome =
-                self.remove_nodes(&removals, None, directory_check.clone(), &session, &call)?;
+            let outcome = match self.remove_nodes(
+                &removals,
+                None,
+                directory_check.clone(),
+                &session,
+                &call,
+            ) {
+                Err(error) if error.applied() == Applied::Unknown => {
+                    return Err(error.with_attachment(Attachment::new(items)));
+                }
+                outcome => outcome?,
+            };
             taker.reader.cache.contention.note_attempt(started.elapsed());
             match outcome {
                 RemovalOutcome::Removed => {

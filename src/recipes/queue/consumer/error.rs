@@ -42,7 +42,8 @@ pub enum ConsumerError {
     #[non_exhaustive]
     Queue {
         /// The cause. Where [`applied`](Error::applied) is [`Unknown`](crate::Applied::Unknown),
-        /// items may have been taken out of a [`Queue`], and are lost then.
+        /// items may have been taken out of a [`Queue`]. The handler does not get them, but
+        /// [`Error::items_in_doubt`] returns them.
         source: Error,
     },
     /// The handler has returned, but the item could not be removed or requeued. A consumer will get
