@@ -22,9 +22,11 @@ use crate::proto::child_names::ChildNames;
 use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
+use crate::recipes::common::freshness::StateRead;
 use crate::recipes::membership::keeper_state::{
     CreatedNode, KeeperShared, NodeLifetime, RoundPlan, is_refusal,
 };
+use crate::recipes::membership::leftover::NodeIdentity;
 
 pub(super) struct KeeperRound {
     step: KeeperStep,
@@ -62,6 +64,8 @@ enum KeeperStep {
 struct RoundState {
     shared: Arc<KeeperShared>,
     session: Session,
+    /// The connection on which the round has begun.
+    connection: u64,
     plan: RoundPlan,
     /// The value that [`unconfirmed_create`](super::keeper_state::KeeperState::unconfirmed_create)
     /// had before this round's create.
@@ -80,6 +84,7 @@ impl KeeperRound {
         let state = RoundState {
             plan: shared.plan(),
             shared: shared.clone(),
+            connection: session.shared().connection(),
             session,
             earlier_unconfirmed_create: None,
             create_zxid: None,
@@ -152,8 +157,9 @@ impl RoundState {
     fn begin_create(&mut self, turn: &Turn<'_>) -> Result<KeeperStep> {
         // If the keeper is closed here, it has sent nothing.
         turn.call.throttle(&self.session)?;
-        self.earlier_unconfirmed_create =
-            self.shared.state.lock().unconfirmed_create.replace(self.session.clone());
+        let mut state = self.shared.state.lock();
+        self.earlier_unconfirmed_create = state.unconfirmed_create.replace(self.session.clone());
+        state.unconfirmed_node = NodeIdentity::Data(self.plan.data.clone());
         Ok(self.create_step())
     }
 
@@ -202,6 +208,7 @@ impl RoundState {
         match zxid {
             Ok(zxid) => {
                 self.create_zxid = zxid;
+                self.note_czxid(zxid);
                 Ok(KeeperStep::Watch(TaskRequest::default()))
             }
             Err(error) if error.is_no_node() => {
@@ -227,6 +234,13 @@ impl RoundState {
             Ok(KeeperStep::Watch(TaskRequest::default()))
         } else {
             Err(error)
+        }
+    }
+
+    /// Records which node this keeper has created or is about to write.
+    fn note_czxid(&self, czxid: Option<i64>) {
+        if let Some(czxid) = czxid {
+            self.shared.state.lock().unconfirmed_node = NodeIdentity::Czxid(czxid);
         }
     }
 
@@ -367,6 +381,7 @@ impl RoundState {
             return self.report_present();
         }
         self.watch = None;
+        self.note_czxid(self.last_existence.stat().map(|stat| stat.czxid));
         KeeperStep::WriteData(TaskRequest::default())
     }
 
@@ -429,7 +444,13 @@ impl RoundState {
     /// Reports that the node exists, with the data of the plan.
     fn report_present(&self) -> KeeperStep {
         let Self { shared, plan, last_existence, .. } = self;
+        if !plan.is_written {
+            shared.name_use.note_written(&plan.data);
+        }
+        let watch = self.watch.as_ref().filter(|_| last_existence.stat().is_some());
         shared.state.change(|state| {
+            state.watched_read = watch
+                .map(|it| StateRead { events: it.events().clone(), connection: self.connection });
             // A create whose reply was lost may have replaced the node that was created last.
             let may_be_replaced =
                 shared.lifetime == NodeLifetime::Persistent && state.unconfirmed_create.is_some();
@@ -471,6 +492,7 @@ impl RoundState {
         if !has_new_data && self.session.scope().reread_reason(reread, has_event).is_none() {
             return Err(Suspend::Wait(reread.deadline()));
         }
+        self.shared.state.lock().watched_read = None;
         // After these events the node may still exist. `ChildrenChanged` occurs for a hidden node,
         // because the watch is then on its parent.
         let may_remain = |kind| matches!(kind, EventKind::DataChanged | EventKind::ChildrenChanged);

@@ -8,9 +8,11 @@ use crate::client::call::read::UNKNOWN_CZXID;
 use crate::client::session::Session;
 use crate::error::Error;
 use crate::proto::acl::Acl;
+use crate::recipes::common::freshness::{StateRead, is_current};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
-use crate::recipes::membership::leftover::{Leftover, PersistentLeftover};
+use crate::recipes::membership::leftover::{Leftover, NodeIdentity, PersistentLeftover};
+use crate::recipes::membership::name_use::NameUse;
 
 /// How long the node lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,7 @@ pub(crate) struct KeeperShared {
     /// ends and the call gets the error.
     pub(crate) is_create_awaited: bool,
     pub(crate) state: Waitable<KeeperState>,
+    pub(super) name_use: NameUse,
 }
 
 #[derive(Debug)]
@@ -51,6 +54,10 @@ pub(crate) struct KeeperState {
     pub(crate) node: Option<CreatedNode>,
     /// A session in which a create was sent, or is about to be sent, and has no reply yet.
     pub(crate) unconfirmed_create: Option<Session>,
+    /// How the node of that create can be recognised.
+    pub(super) unconfirmed_node: NodeIdentity,
+    /// The read that has found `node`, while its watch is set on the node itself.
+    pub(super) watched_read: Option<StateRead>,
     /// Whether the node has existed, and we have not deleted it since. A persistent node is then
     /// still there, even after its session has ended.
     pub(crate) may_outlive_session: bool,
@@ -94,6 +101,7 @@ impl KeeperShared {
             acl: target.acl.clone(),
             lifetime,
             is_create_awaited,
+            name_use: NameUse::begin(target, lifetime),
             state: Waitable::new(KeeperState {
                 written_data: data.clone(),
                 last_refusal: None,
@@ -103,6 +111,8 @@ impl KeeperShared {
                 sent_version: None,
                 node: None,
                 unconfirmed_create: None,
+                unconfirmed_node: NodeIdentity::Unknown,
+                watched_read: None,
                 may_outlive_session: false,
                 is_own: false,
                 creation_count: 0,
@@ -116,18 +126,36 @@ impl KeeperShared {
         })
     }
 
-    /// If a node of ours may exist, returns it, and the caller has to delete it. A create that is
-    /// still in flight is not included while the keeper runs: the keeper deletes that node itself.
+    /// Whether a watch on this connection would have reported the loss of the node.
+    pub(super) fn is_node_watched(&self, client: &Client) -> bool {
+        is_current(client, || {
+            let state = self.state.lock();
+            let is_sure = state.node.as_ref()?.session.with_current_lease().is_sure();
+            let read =
+                state.watched_read.as_ref().filter(|read| is_sure && !read.events.has_news());
+            Some(read?.connection)
+        })
+    }
+
+    /// If a node of ours may exist, and no other handle keeps it, returns it. The caller has to delete
+    /// it. A create that is still in flight is not included while the keeper runs: the keeper deletes
+    /// that node itself.
     pub(crate) fn take_leftover(&self, client: &Client) -> Option<Leftover> {
+        self.name_use.leave(self.take_own_node(client))
+    }
+
+    fn take_own_node(&self, client: &Client) -> Option<Leftover> {
         let lifetime = self.lifetime;
         let path = self.path.clone();
         self.state.change(|state| {
             let unconfirmed_create =
                 if state.is_ended { state.unconfirmed_create.take() } else { None };
             let may_be_own = state.is_own || unconfirmed_create.is_some();
-            let czxid = state
-                .last_czxid
-                .filter(|czxid| unconfirmed_create.is_none() && *czxid != UNKNOWN_CZXID);
+            let identity = match state.last_czxid {
+                _ if unconfirmed_create.is_some() => state.unconfirmed_node.clone(),
+                Some(czxid) if czxid != UNKNOWN_CZXID => NodeIdentity::Czxid(czxid),
+                _ => NodeIdentity::Unknown,
+            };
             let session = state.node.take().map(|node| node.session).or(unconfirmed_create);
             let may_outlive_session = std::mem::take(&mut state.may_outlive_session);
             match lifetime {
@@ -136,7 +164,7 @@ impl KeeperShared {
                 }
                 NodeLifetime::Persistent if !may_be_own => None,
                 NodeLifetime::Persistent if may_outlive_session || session.is_some() => {
-                    let node = PersistentLeftover { path, czxid, is_hidden: state.is_hidden };
+                    let node = PersistentLeftover { path, identity, is_hidden: state.is_hidden };
                     Some(Leftover::Persistent { client: client.clone(), node })
                 }
                 NodeLifetime::Persistent | NodeLifetime::Ttl(_) => None,
@@ -146,11 +174,14 @@ impl KeeperShared {
 
     pub(super) fn plan(&self) -> RoundPlan {
         let state = self.state.lock();
+        let is_written =
+            state.creation_count > 0 && state.written_version == Some(state.data_version);
+        // Another handle may have written later.
+        let newest = if is_written { self.name_use.newest_data() } else { None };
         RoundPlan {
-            data: state.data.clone(),
+            data: newest.unwrap_or_else(|| state.data.clone()),
             data_version: state.data_version,
-            is_written: state.creation_count > 0
-                && state.written_version == Some(state.data_version),
+            is_written,
             known_czxid: state.node.as_ref().map(|node| node.czxid),
         }
     }

@@ -52,6 +52,7 @@ mod keeper_state;
 mod leftover;
 mod member;
 mod member_cache;
+mod name_use;
 pub(crate) mod node_keeper;
 pub(crate) mod partition;
 pub(crate) mod partitioner;

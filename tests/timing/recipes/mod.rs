@@ -14,6 +14,7 @@ mod first_reads;
 mod hand_overs;
 mod idle_watches;
 mod items_in_doubt;
+mod kept_nodes;
 mod large_replies;
 mod leases;
 mod locks;
