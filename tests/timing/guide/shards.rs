@@ -1,12 +1,13 @@
 //! The program of `guide::tasks::shards`.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::membership::{Partition, PartitionState::Acquired};
-use zookeeper_blocking::recipes::{Modeled, Partitioner, lock::Hold, value::Codec};
+use zookeeper_blocking::recipes::{self, Partitioner, lock::Hold, value::Codec};
 use zookeeper_blocking::testing::Ensemble;
 use zookeeper_blocking::{Acl, Client, Permissions, Result, Version};
 
@@ -22,6 +23,22 @@ macro_rules! eprintln {
         let _line = format!($($words)*);
         LOGGED_LINES.fetch_add(1, Relaxed);
     }};
+}
+
+static HAS_TO_PANIC: AtomicBool = AtomicBool::new(false);
+
+/// Stands in for the program's `Modeled`, so that a step can panic.
+struct Modeled;
+
+impl Modeled {
+    #[allow(clippy::new_ret_no_self)]
+    fn new(zk: &Client, path: &str, codec: Codec<String>) -> Result<recipes::Modeled<String>> {
+        if HAS_TO_PANIC.swap(false, Relaxed) {
+            // Unlike `panic!`, this does not fail the simulation.
+            resume_unwind(Box::new("a bug"));
+        }
+        recipes::Modeled::new(zk, path, codec)
+    }
 }
 
 include!("programs/shards.rs");
@@ -149,5 +166,17 @@ fn member_can_be_stopped_while_it_waits_for_a_share() {
         for stop in members {
             stop.expect("started")().expect("stopped");
         }
+    });
+}
+
+#[test]
+fn shard_whose_step_panics_once_recovers() {
+    in_virtual_time(|sim| {
+        let servers = sim.ensemble(Ensemble::builder());
+        HAS_TO_PANIC.store(true, Relaxed);
+        let stop = start(servers.client().expect("serves"), "ann").expect("started");
+        await_owners(servers, ["ann"; 4]);
+        assert!(!HAS_TO_PANIC.load(Relaxed));
+        stop().expect("stopped");
     });
 }
