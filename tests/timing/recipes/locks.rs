@@ -302,3 +302,22 @@ fn multi_lock_that_times_out_names_the_lock_that_it_has_waited_for() {
         }
     });
 }
+
+#[test]
+fn delayed_lock_opens_after_its_delay_although_each_attempt_has_a_new_client() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let failed = env.client();
+        let _guard = DelayedLock::new(lock(&failed), ms(10_000)).acquire().expect("free");
+        thread::sleep(patience());
+        failed.close().expect("closed");
+        let since = Instant::now();
+        while DelayedLock::new(env.lock(), HOUR).try_acquire().expect("answered").is_none() {
+            // Release 0.1.23 reads the delay from the same place.
+            assert_eq!(env.zk.node("/lock/lock-delay").and_then(|it| it.data).unwrap(), b"0 10000");
+            assert!(since.elapsed() < ms(11_000));
+            thread::sleep(ms(700));
+        }
+        assert!(since.elapsed() >= ms(10_000));
+    });
+}

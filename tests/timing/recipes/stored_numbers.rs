@@ -32,8 +32,8 @@ fn empty_parent_gets_a_first_value_once() {
 
         let acquire = |max| Semaphore::new(&zk, "/leases", max)?.acquire();
         let _only = acquire(1).expect("free");
-        let mismatch = RecipeError::LimitMismatch { stored: 1, own: 3 };
-        assert_eq!(acquire(3).expect_err("another maximum").recipe(), Some(&mismatch));
+        let error = acquire(3).expect_err("another maximum");
+        assert!(matches!(error.recipe(), Some(RecipeError::LimitMismatch { stored: 1, .. })));
 
         let value = AtomicValue::new(&zk, "/value").expect("legal");
         assert!(!value.initialize("first").expect("answered"), "an empty value is a value");

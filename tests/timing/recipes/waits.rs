@@ -3,7 +3,7 @@
 use std::mem::forget;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::discovery::{Discovery, ServiceInstance};
 use zookeeper_blocking::recipes::queue::{Item, QueueKind};
@@ -14,7 +14,9 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::{Client, CreateMode, Error, RecipeError, Result};
 
-use super::env::{HOUR, LIMIT, TestEnv, at_its_deadline, lock, ms, patience, promptly};
+use super::env::{
+    HOUR, LIMIT, TestEnv, assert_late, at_its_deadline, lock, ms, patience, promptly,
+};
 use crate::in_virtual_time;
 use crate::support::proxy::{Proxy, Way};
 
@@ -310,7 +312,6 @@ fn waiting_for_other_clients_and_for_a_server_end_with_different_errors() {
 
 #[test]
 fn wait_below_a_round_trip_gets_what_is_free_and_does_not_wait_for_others() {
-    use zookeeper_blocking::recipes::{Barrier, Election, Lock, LockingQueue, Queue, Semaphore};
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let proxy = env.proxy();
