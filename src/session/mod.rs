@@ -47,6 +47,7 @@ pub(crate) mod merge;
 mod outcome;
 pub(crate) mod probing;
 mod read_window;
+mod renewals;
 pub(crate) mod replays;
 mod request;
 pub(crate) mod sasl;

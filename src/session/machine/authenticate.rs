@@ -249,7 +249,7 @@ impl<T, W: Clone> Machine<T, W> {
             link.probe = ProbeState::Answered;
             self.establish_if_authenticated(now, effects);
         } else if let Some(at) = link.heartbeat.on_pong() {
-            self.extend_lease_after_reply(OpCode::Ping, header.err, at);
+            self.extend_lease_after_reply(OpCode::Ping, header.err, at, now);
         }
         Ok(())
     }

@@ -377,3 +377,36 @@ fn close_does_not_confirm_while_the_node_of_an_earlier_term_exists() {
         assert!(matches!(closed, Err(Error::Timeout { .. })), "{closed:?}");
     });
 }
+
+/// A follower whose link to the leader recovers in one direction looks like this.
+#[test]
+fn old_replies_do_not_renew_a_guard() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let guard = env.lock_through(&proxy).acquire().expect("free");
+        assert_eq!(guard.wait_lost(ms(6_000)), None);
+        let stalled_at = Instant::now();
+        proxy.hold(Way::ToClient);
+        thread::sleep(ms(10_000));
+        proxy.hold(Way::ToServer);
+        proxy.release(Way::ToClient);
+        assert_eq!(guard.wait_lost(HOUR), Some(Loss::Silence));
+        assert!(stalled_at.elapsed() <= ms(17_500), "{:?}", stalled_at.elapsed());
+    });
+}
+
+#[test]
+fn guard_survives_a_stall_that_ends_and_replies_that_stay_slow() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let guard = env.lock_through(&proxy).acquire().expect("free");
+        proxy.hold(Way::ToClient);
+        thread::sleep(ms(10_000));
+        proxy.heal();
+        assert_eq!(guard.wait_lost(patience()), None);
+        proxy.delay(Way::ToClient, ms(5_000));
+        assert_eq!(guard.wait_lost(patience()), None);
+    });
+}

@@ -1,0 +1,46 @@
+//! How far a late reply may renew the lease.
+//!
+//! A follower tells the leader of its sessions only when the leader pings it. If the link between the
+//! two stalls, and recovers only towards the follower, the client gets replies to requests that have
+//! never renewed its session. So a reply renews from its request's time, but from at most T/8 after
+//! the last renewing reply before that request. On a link that is only slow, replies arrive at least
+//! that often.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+#[derive(Debug, Default)]
+pub(crate) struct Renewals {
+    /// When the renewing replies arrived, oldest first; at most one in each T/64.
+    arrivals: VecDeque<Instant>,
+}
+
+/// What a reply proves.
+pub(crate) struct Renewal {
+    /// The lease runs from this time.
+    pub(crate) from: Instant,
+    /// Whether the reply was late or capped. Only a new request can then renew the lease further.
+    pub(crate) needs_heartbeat: bool,
+}
+
+impl Renewals {
+    /// Notes a renewing reply. The handshake of its connection counts as an earlier one.
+    pub(crate) fn on_reply(
+        &mut self,
+        sent: Instant,
+        now: Instant,
+        handshake_at: Instant,
+        timeout: Duration,
+    ) -> Renewal {
+        while self.arrivals.get(1).is_some_and(|next| *next <= sent) {
+            self.arrivals.pop_front();
+        }
+        let last = self.arrivals.front().copied().filter(|at| *at <= sent);
+        let from = sent.min(last.map_or(handshake_at, |at| at.max(handshake_at)) + timeout / 8);
+        let is_recorded = self.arrivals.back().is_none_or(|last| now >= *last + timeout / 64);
+        if is_recorded {
+            self.arrivals.push_back(now);
+        }
+        Renewal { from, needs_heartbeat: is_recorded && now > from + timeout / 16 }
+    }
+}
