@@ -69,12 +69,12 @@ fn provider_that_restarts_with_the_same_record_is_picked_at_once() {
         let fail = || (0..2).for_each(|_| picker.note_error(&old));
         fail();
         registration.update(&instance).expect("written");
-        thread::sleep(PROMPTLY);
+        thread::sleep(PROMPTLY / 2);
         assert_eq!(picker.pick(), None, "the same process has only written its record again");
 
         registration.unregister().expect("removed");
         let _registration = discovery.register(&instance).expect("free");
-        thread::sleep(PROMPTLY);
+        thread::sleep(PROMPTLY / 4);
         assert_eq!(picker.pick().as_deref(), Some(&instance));
         fail();
         let new = picker.pick().expect("late errors concern the old process");

@@ -202,7 +202,7 @@ fn failed(env: &TestEnv, delay: Duration) -> DelayedGuard {
 }
 
 #[test]
-fn who_comes_after_the_failure_waits_for_the_whole_delay() {
+fn delay_begins_when_the_first_contender_finds_the_failure() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
         let delay = ms(4_000);
@@ -210,14 +210,13 @@ fn who_comes_after_the_failure_waits_for_the_whole_delay() {
         assert_eq!(env.nodes(), ["lock-delay"]);
         let client = env.client();
         let late = delayed(&client, delay);
+        let start = Instant::now();
         let tried = late.try_acquire();
         let timed_out = late.acquire_timeout(delay / 4);
         assert!(tried.expect("answered").is_none());
         assert!(is_late(&timed_out), "{timed_out:?}");
         eventually("only the marker", patience(), || env.nodes() == ["lock-delay"]);
-        // Another handle does not know what this one saw.
         let late = delayed(&client, delay);
-        let start = Instant::now();
         let guard = late.acquire().expect("granted in time");
         assert!((delay..delay + PROMPTLY).contains(&start.elapsed()), "{:?}", start.elapsed());
         let (marker, _) = client.get_data("/lock/lock-delay").expect("there");

@@ -135,11 +135,11 @@ const RECIPES: [(&str, usize, Cycle); 14] = [
         let [a, b] = ["a", "b"].map(|name| Lock::new(zk, &format!("{path}/{name}")));
         with_guard(&MultiLock::new().lock(a?).lock(b?).acquire()?, work)
     }),
-    ("/partition", 14, |zk, path, work| {
+    ("/partition", 12, |zk, path, work| {
         let member = Partitioner::new(zk, path, "one", [1, 2])?.join()?;
         with_guard(&member.acquire()?, work)
     }),
-    ("/tried-partition", 16, |zk, path, work| {
+    ("/tried-partition", 14, |zk, path, work| {
         let member = Partitioner::new(zk, path, "one", [1, 2])?.settle(Duration::ZERO).join()?;
         with_guard(&member.try_acquire()?.expect("alone"), work)
     }),
