@@ -49,7 +49,7 @@ pub(super) fn merge(stored: &str, after: String, recode: Recode<'_>) -> Result<S
     Ok(merged)
 }
 
-const ADVICE: &str = "this program does not know; use `set` to remove it";
+const ADVICE: &str = "this program does not know; `set` would drop all such members";
 
 /// A stored member that the type may not know.
 #[derive(Clone)]
@@ -63,7 +63,8 @@ struct Candidate<'a> {
 #[derive(Clone, Copy)]
 enum Place<'a> {
     Object(&'a str),
-    /// An array that has not changed is copied whole, because a set may have sorted its elements.
+    /// The array has at most grown at its end. Its old elements are copied together, because a set may
+    /// have sorted them.
     SameArray {
         stored: &'a str,
         after: &'a str,
@@ -75,11 +76,8 @@ enum Place<'a> {
 /// Adds the candidates in one part of the three texts.
 fn compare<'a>(stored: &'a str, before: &str, after: &'a str, found: &mut Vec<Candidate<'a>>) {
     let (Some(stored_members), Some(before_members)) = (members(stored), members(before)) else {
-        let is_same = before == after || parse(before) == parse(after);
-        if is_same {
-            collect(stored, Some(before), Place::SameArray { stored, after }, found);
-        } else if after.starts_with('[') {
-            collect(stored, Some(before), Place::Nowhere, found);
+        if after.starts_with('[') {
+            collect(stored, Some(before), place_in_array(stored, before, after), found);
         }
         return;
     };
@@ -88,11 +86,26 @@ fn compare<'a>(stored: &'a str, before: &str, after: &'a str, found: &mut Vec<Ca
     for (name, value) in stored_members {
         match (before_members.get(&name), after_members.get(&name)) {
             (Some(before), Some(after)) => compare(value.get(), before.get(), after.get(), found),
+            // It was a default that is left out.
+            (None, Some(after)) => compare(value.get(), "{}", after.get(), found),
             (None, None) => {
                 found.push(Candidate { name, value: value.get(), place: Place::Object(after) })
             }
-            _ => {}
+            (Some(_), None) => {}
         }
+    }
+}
+
+fn place_in_array<'a>(stored: &'a str, before: &str, after: &'a str) -> Place<'a> {
+    let (old, new) = (elements(before), elements(after));
+    let is_same =
+        |(a, b): (&&RawValue, &&RawValue)| a.get() == b.get() || parse(a.get()) == parse(b.get());
+    let last_kept = old.len().checked_sub(1).and_then(|index| new.get(index));
+    match (stored.trim_end().strip_suffix(']'), last_kept) {
+        (Some(stored), Some(last)) if old.iter().zip(&new).all(is_same) => {
+            Place::SameArray { stored, after: &after[..span(after, last.get()).end] }
+        }
+        _ => Place::Nowhere,
     }
 }
 

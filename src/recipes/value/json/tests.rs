@@ -15,6 +15,8 @@ struct Settings {
     routes: Vec<Route>,
     #[serde(skip_serializing_if = "HashSet::is_empty")]
     tags: HashSet<u8>,
+    #[serde(skip_serializing_if = "Route::is_default")]
+    spare: Route,
 }
 
 #[derive(Default, Deserialize, Serialize)]
@@ -22,6 +24,12 @@ struct Settings {
 struct Route {
     #[serde(skip_serializing_if = "Option::is_none")]
     port: Option<u16>,
+}
+
+impl Route {
+    fn is_default(&self) -> bool {
+        self.port.is_none()
+    }
 }
 
 fn update(stored: &str, change: fn(&mut Settings)) -> Result<String, String> {
@@ -51,6 +59,8 @@ fn update_keeps_unknown_members_as_text_and_drops_known_ones() {
     ] {
         assert_eq!(update(stored, |it| it.limit += 1).as_deref(), Ok(expected));
     }
+    let from_default = update(r#"{"spare":{"x":1}}"#, |it| it.spare.port = Some(1));
+    assert_eq!(from_default.as_deref(), Ok(r#"{"limit":0,"spare":{"port":1,"x":1}}"#));
     let with_set = update(r#"{"tags":[1,2,3,4,5,6,7,8],"x":1}"#, |it| it.limit += 1);
     assert!(with_set.unwrap().ends_with(r#","x":1}"#));
 }
@@ -67,6 +77,8 @@ fn update_fails_if_an_unknown_member_has_no_place() {
     let remove_first = |it: &mut Settings| drop(it.routes.remove(0));
     let known = update(r#"{"routes":[{"port":1},{"port":null}]}"#, remove_first);
     assert_eq!(known.as_deref(), Ok(r#"{"limit":0,"routes":[{}]}"#));
+    let grown = update(r#"{"routes":[{"x":2}]}"#, |it| it.routes.push(Route { port: Some(1) }));
+    assert_eq!(grown.as_deref(), Ok(r#"{"limit":0,"routes":[{"x":2},{"port":1}]}"#));
     update(r#"{"routes":[{"port":1},{"x":2}]}"#, remove_first).unwrap_err();
     update(r#"{"targets":{"a":{"x":1}}}"#, |_| {}).unwrap_err();
 }
