@@ -4,6 +4,7 @@
 //! Both keepers run until their own handles are dropped, because either may go first.
 
 use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,11 +31,12 @@ struct Users {
 }
 
 impl NameUse {
-    /// Handles with different lifetimes do not share a node, but wait for each other.
+    /// Handles with different lifetimes or ACLs do not share a node, because it can have only one.
     pub(super) fn begin(target: &Target, lifetime: NodeLifetime) -> Self {
         let scope = target.client.scope();
         let kind = std::mem::discriminant(&lifetime);
-        let key = format!("{kind:?}{}", scope.options.chroot.to_server_path(&target.path));
+        let acl = BuildHasherDefault::<DefaultHasher>::new().hash_one(&target.acl);
+        let key = format!("{kind:?}{acl}{}", scope.options.chroot.to_server_path(&target.path));
         let users = scope.shared.registry.get::<Mutex<Users>>(key);
         users.lock().count += 1;
         Self { users, has_left: AtomicBool::new(false) }
@@ -47,8 +49,13 @@ impl NameUse {
         if !self.has_left.swap(true, Ordering::Relaxed) {
             users.count -= 1;
         }
-        let unused =
-            if own.is_some() { std::mem::replace(&mut users.inherited, own) } else { None };
+        let is_newer =
+            |own: &Leftover| !users.inherited.as_ref().is_some_and(|it| own.is_older_than(it));
+        let unused = if own.as_ref().is_some_and(is_newer) {
+            std::mem::replace(&mut users.inherited, own)
+        } else {
+            own
+        };
         let node = if users.count == 0 { users.inherited.take() } else { None };
         // A leftover has a handle of the client, whose drop may wait.
         drop(users);

@@ -4,7 +4,7 @@ use std::thread::{self, sleep};
 
 use zookeeper_blocking::recipes::{Election, PersistentNode};
 use zookeeper_blocking::testing::{Direction, Fault, Operation, Trigger};
-use zookeeper_blocking::{Client, CreateMode};
+use zookeeper_blocking::{Acl, Applied, Client, CreateMode, Permissions};
 
 use super::env::{HOUR, LIMIT, PROMPTLY, TestEnv, assert_late, ms, patience};
 use crate::in_virtual_time;
@@ -92,4 +92,29 @@ fn failed_keep_deletes_its_own_node_and_spares_that_of_another_client() {
             assert_eq!(env.zk.node("/node").is_some(), has_rival);
         });
     }
+}
+
+#[test]
+fn replaced_handle_with_another_acl_leaves_a_node_with_that_acl() {
+    in_virtual_time(|sim| {
+        let zk = TestEnv::new(sim).client();
+        let acl = [Acl::world(Permissions::READ | Permissions::WRITE)];
+        let old = node(&zk, "/node", false).keep().expect("free");
+        let _new = node(&zk, "/node", false).acl(acl.clone()).keep().expect("ours");
+        drop(old);
+        sleep(PROMPTLY);
+        assert_eq!(zk.get_acl("/node").expect("there").0, acl);
+    });
+}
+
+#[test]
+fn failed_replacement_says_that_it_may_have_written() {
+    in_virtual_time(|sim| {
+        let network = TestEnv::new(sim).zk.proxy().expect("a port");
+        let node = node(&network.client().expect("serves"), "/node", false);
+        let _old = node.keep().expect("free");
+        network.delay(Direction::ToClient, ms(200));
+        let error = node.data("new").keep_timeout(ms(500)).expect_err("too slow");
+        assert_eq!(error.applied(), Applied::Unknown);
+    });
 }
