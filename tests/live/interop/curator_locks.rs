@@ -138,16 +138,15 @@ fn tries_time_outs_and_cancels_of_either_leave_no_node() {
 
 #[test]
 #[ignore = "needs other client libraries; use scripts/test"]
-fn curator_overlooks_names_in_kazoos_style_and_ours_overlooks_none() {
+fn curator_and_a_lock_of_the_default_style_wait_for_each_other() {
     let env = TestEnv::new();
     let java = curator(&env);
     let kazoos = env.lock();
     let held = kazoos.acquire().expect("free");
     java.make("a", "mutex", &["/lock", "java"]);
-    // Curator sorts a name that is none of its own as a whole: by its digits, which are random, but
-    // behind the 0s of a number unless they begin with as many.
-    assert_eq!(java.ask("a", &["try", "10000"]), "true", "as it is known to");
+    assert_eq!(java.ask("a", &["try", "200"]), "false");
     held.release().expect("held");
+    assert_eq!(java.ask("a", &["try", "10000"]), "true");
     assert!(kazoos.try_acquire().expect("answered").is_none(), "ours sees Curator's");
     let waiting = wait_for(&kazoos);
     env.await_nodes(2);

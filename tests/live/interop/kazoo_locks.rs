@@ -189,7 +189,7 @@ fn readers_and_writers_of_both_share_and_exclude() {
 
 #[test]
 #[ignore = "needs other client libraries; use scripts/test"]
-fn plain_locks_of_both_pass_readers_by_and_writers_do_not() {
+fn only_the_plain_lock_of_kazoo_passes_readers() {
     let env = TestEnv::new();
     let python = kazoo(&env);
     let client = env.client();
@@ -197,11 +197,9 @@ fn plain_locks_of_both_pass_readers_by_and_writers_do_not() {
     python.make("l", "lock", &["/lock", ""]);
     python.make("w", "write", &["/lock", ""]);
     assert_eq!(python.ask(&["acquire", "r"]), "True");
-    let plain = lock(&client).try_acquire().expect("answered").expect("sees no readers");
+    assert!(lock(&client).try_acquire().expect("answered").is_none());
     let write = WriteLock::new(&client, "/lock").expect("legal");
     assert!(write.try_acquire().expect("answered").is_none());
-    assert_eq!(python.ask(&["try", "l"]), "False", "but our lock");
-    plain.release().expect("held");
     assert_eq!(python.ask(&["release", "r"]), "True");
     let reading = ReadLock::new(&client, "/lock").expect("legal").acquire().expect("free");
     assert_eq!(python.ask(&["try", "w"]), "False");

@@ -19,7 +19,13 @@ fn recipes_of_curator_exclude_their_counterparts() {
     for (kind, recipe, style, expected) in [
         ("mutex", Recipe::Lock, NameStyle::Curator, Overlap::Never),
         ("mutex", Recipe::ReentrantLock, NameStyle::Curator, Overlap::Never),
-        ("mutex", Recipe::Lock, NameStyle::Kazoo, Overlap::IfPeerIsSecond),
+        ("mutex", Recipe::Lock, NameStyle::Kazoo, Overlap::Never),
+        ("mutex", Recipe::ReentrantLock, NameStyle::Kazoo, Overlap::Never),
+        ("multi", Recipe::MultiLock, NameStyle::Kazoo, Overlap::Never),
+        ("write", Recipe::WriteLock, NameStyle::Kazoo, Overlap::Never),
+        ("read", Recipe::WriteLock, NameStyle::Kazoo, Overlap::IfPeerIsSecond),
+        ("selector", Recipe::Lock, NameStyle::Kazoo, Overlap::Never),
+        ("selector", Recipe::Election, NameStyle::Kazoo, Overlap::Never),
         ("multi", Recipe::MultiLock, NameStyle::Curator, Overlap::Never),
         ("read", Recipe::WriteLock, NameStyle::Curator, Overlap::Never),
         ("write", Recipe::ReadLock, NameStyle::Curator, Overlap::Never),
@@ -27,7 +33,7 @@ fn recipes_of_curator_exclude_their_counterparts() {
         ("semaphore", Recipe::Semaphore, NameStyle::Curator, Overlap::Never),
         ("semaphore_mutex", Recipe::Semaphore, NameStyle::Curator, Overlap::Never),
         ("latch", Recipe::Election, NameStyle::Curator, Overlap::Never),
-        ("latch", Recipe::Election, NameStyle::Kazoo, Overlap::IfPeerIsSecond),
+        ("latch", Recipe::Election, NameStyle::Kazoo, Overlap::Never),
         ("selector", Recipe::Lock, NameStyle::Curator, Overlap::Never),
         ("selector", Recipe::Election, NameStyle::Curator, Overlap::IfPeerIsSecond),
     ] {

@@ -417,7 +417,7 @@ fn name_that_was_given_up_is_the_next_owners_though_the_answer_is_lost() {
         let client = env.through(&proxy).connect().expect("serves");
         let give_up = take(&client);
         proxy.refuse();
-        proxy.drop_reply_to(op::DELETE);
+        proxy.drop_reply_to(if name.starts_with("/queue") { op::MULTI } else { op::DELETE });
         let giving_up = thread::spawn(give_up);
         proxy.wait_caught(1);
         next.create(name, "next", CreateMode::Ephemeral).expect("free");
@@ -557,6 +557,11 @@ fn dropped_node_that_another_session_has_made_anew_stays() {
     let proxy = env.proxy();
     let (client, other) = (env.through(&proxy).connect().expect("serves"), env.client());
     let kept = PersistentNode::new(&client, "/node").expect("legal").keep().expect("made");
+    // After a reconnect, the node's watch proves nothing.
+    let connects = client.stats().connects;
+    proxy.cut();
+    eventually("connected again", patience(), || client.stats().connects > connects);
+    client.exists("/").expect("connected");
     let (anew, made) = channel();
     let theirs = other.clone();
     proxy.before(Way::ToServer, Pick::Op(op::SYNC), 1, move || {

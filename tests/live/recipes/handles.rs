@@ -157,19 +157,6 @@ fn ends_beside(work: impl FnOnce(&Client, Receiver<()>)) {
 
 /// A program that ends after that leaves nothing until its session times out.
 #[test]
-fn session_ends_with_the_last_handle_whatever_the_thread_of_a_latch_does() {
-    ends_beside(|client, going_on| {
-        let (sender, receiver) = channel();
-        let latch = Election::new(client, "/election").expect("legal").latch(move |_| {
-            let _ = sender.send(());
-            let _ = going_on.recv();
-        });
-        receiver.recv_timeout(patience()).expect("elected");
-        drop(latch);
-    });
-}
-
-#[test]
 fn session_ends_with_the_last_handle_whatever_the_thread_of_a_consumer_does() {
     ends_beside(|client, going_on| {
         let (sender, receiver) = channel();

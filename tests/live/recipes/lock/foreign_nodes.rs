@@ -57,12 +57,13 @@ fn matching_contenders_and_other_children_cause_no_warning() {
         let warnings = warnings();
         let env = TestEnv::new();
         let client = env.client();
-        for name in ["entry-100-", "queue-", "qn-", "1__rlock__"] {
+        for name in ["entry-100-", "queue-", "qn-"] {
             create_sequential(&client, "/kazoo", name);
         }
         client.ensure_path("/kazoo/config").expect("created");
         client.ensure_path("/kazoo/report-1700000000").expect("created");
         let _leadership = Election::new(&client, "/kazoo").expect("legal").campaign().expect("won");
+        create_sequential(&client, "/kazoo", "1__rlock__");
         try_lock(&client, "/kazoo", NameStyle::Kazoo);
 
         create_sequential(&client, "/mutex", "_c_1-lock-");

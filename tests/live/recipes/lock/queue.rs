@@ -143,7 +143,7 @@ fn names_of_all_clients_queue_by_number_and_junk_is_passed_by() {
     let path = env.path();
     let mut raw = env.raw();
     raw.create(&path, b"", 0).expect("our chroot");
-    for junk in ["lease_holder", "hello", "x__lock__12", "__lock__", "y__rlock__0000000000"] {
+    for junk in ["lease_holder", "hello", "x__lock__12", "__lock__", "y__block__0000000000"] {
         raw.create(&format!("{path}/{junk}"), b"", 0).expect("a parent");
     }
     // Names sort against the order of their numbers.
@@ -175,7 +175,7 @@ fn names_of_all_clients_queue_by_number_and_junk_is_passed_by() {
     assert_eq!(ours.contenders().expect("answered").len(), 2);
     guard.release().expect("held");
     raw.delete(&behind, -1).expect("there");
-    // Junk and readers are in nobody's way.
+    // Junk is in nobody's way.
     ours.try_acquire().expect("answered").expect("free").release().expect("held");
 }
 

@@ -112,20 +112,17 @@ fn waiting_writer_is_not_passed_by_readers_that_come_later() {
 }
 
 #[test]
-fn plain_lock_passes_readers_by_and_keeps_them_out_a_write_lock_waits_for_them() {
+fn plain_lock_counts_as_a_writer() {
     let env = TestEnv::new();
     let (one, two) = (env.client(), env.client());
     let reading = read(&one).acquire().expect("free");
-    let plain = lock(&two).try_acquire().expect("answered").expect("it sees no readers");
+    assert!(lock(&two).try_acquire().expect("answered").is_none());
+    assert_eq!(lock(&two).contenders().expect("answered").len(), 1);
+    reading.release().expect("held");
+    let plain = lock(&two).acquire().expect("free");
     assert!(read(&one).try_acquire().expect("answered").is_none(), "readers see it");
     assert!(write(&one).try_acquire().expect("answered").is_none());
-    let names = |contenders: Vec<zookeeper_blocking::recipes::lock::Contender>| contenders.len();
-    assert_eq!(names(lock(&two).contenders().expect("answered")), 1);
-    assert_eq!(names(read(&two).contenders().expect("answered")), 2);
-    assert_eq!(names(write(&two).contenders().expect("answered")), 2);
     plain.release().expect("held");
-    assert!(write(&one).try_acquire().expect("answered").is_none());
-    reading.release().expect("held");
     // And as one lock with writers.
     let writing = write(&one).acquire().expect("free");
     assert!(lock(&two).try_acquire().expect("answered").is_none());
@@ -405,7 +402,7 @@ fn nodes_have_the_names_of_each_style_and_queue_together() {
     let also = read(&client).acquire().expect("shared");
     let writer = write(&client).name_style(curator);
     let writing = wait_write(&writer);
-    await_contenders(&lock(&client), 1);
+    await_contenders(&lock(&client), 3);
     let mut nodes = env.nodes();
     nodes.sort_by_key(|node| sequence(node));
     assert!(nodes[0].starts_with("_c_") && nodes[0].contains("-__READ__"), "{nodes:?}");
