@@ -10,7 +10,9 @@ mod stored_data;
 #[path = "../cli/terminal.rs"]
 #[allow(dead_code, reason = "these tests use only a part of it")]
 mod terminal;
-// A program for the first release, which `run` builds. It is named here for `cargo fmt`.
+// Programs for earlier releases, which `run` builds. They are named here for `cargo fmt`.
+#[cfg(any())]
+mod contender;
 #[cfg(any())]
 mod writer;
 #[cfg(all(target_os = "linux", feature = "cli"))]

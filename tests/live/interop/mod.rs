@@ -18,6 +18,7 @@ mod kazoo_members;
 mod kazoo_partitions;
 mod kazoo_queues;
 mod killed;
+mod rolling_upgrade;
 mod rust_crates;
 mod session;
 mod shared_paths;
