@@ -6,7 +6,7 @@
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
 //! | [`held_node`], [`node_probe`] | whether such a node is still held: the state of every guard |
-//! | [`lost_guards`] | when an acquisition releases a lost guard |
+//! | [`release`], [`lost_guards`] | who releases its node in the background: the drop, or the next acquisition |
 //! | [`stop`] | how long a release waits, and how a holder is asked to stop |
 //! | [`freshness`] | what `is_fresh` means |
 //! | [`problem`], [`problem_log`] | the warnings about lasting mistakes that no call returns |
@@ -50,6 +50,7 @@ pub(crate) mod problem_log;
 pub(crate) mod protected_node;
 pub(crate) mod python_number;
 pub(crate) mod race;
+mod release;
 pub(crate) mod renewal;
 pub(crate) mod stop;
 pub(crate) mod target;

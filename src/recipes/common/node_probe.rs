@@ -26,7 +26,7 @@ use crate::deadline::Deadline;
 use crate::io::guard_hooks::{GuardHook, GuardHooks};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::event::EventKind;
-use crate::recipes::common::lost_guards::Release;
+use crate::recipes::common::release::Release;
 
 /// No method waits for a reply. A probe must not keep the client alive, because the IO thread uses
 /// it.

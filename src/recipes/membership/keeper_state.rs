@@ -101,7 +101,7 @@ impl KeeperShared {
             acl: target.acl.clone(),
             lifetime,
             is_create_awaited,
-            name_use: NameUse::begin(target, lifetime),
+            name_use: NameUse::begin(target, std::mem::discriminant(&lifetime)),
             state: Waitable::new(KeeperState {
                 written_data: data.clone(),
                 last_refusal: None,

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 
 use crate::io::registry::Registered;
 use crate::recipes::common::target::Target;
-use crate::recipes::membership::keeper_state::NodeLifetime;
 use crate::recipes::membership::leftover::Leftover;
 
 /// One handle's use of a node.
@@ -31,10 +30,9 @@ struct Users {
 }
 
 impl NameUse {
-    /// Handles with different lifetimes or ACLs do not share a node, because it can have only one.
-    pub(super) fn begin(target: &Target, lifetime: NodeLifetime) -> Self {
+    /// Handles with different ACLs, or of different `kind`s, do not share a node, because it can have only one.
+    pub(super) fn begin(target: &Target, kind: impl fmt::Debug) -> Self {
         let scope = target.client.scope();
-        let kind = std::mem::discriminant(&lifetime);
         let acl = BuildHasherDefault::<DefaultHasher>::new().hash_one(&target.acl);
         let key = format!("{kind:?}{acl}{}", scope.options.chroot.to_server_path(&target.path));
         let users = scope.shared.registry.get::<Mutex<Users>>(key);

@@ -16,9 +16,10 @@ use crate::in_virtual_time;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Step = Box<dyn Fn() + Send + Sync>;
+type Start = fn(&Client, Step) -> Result<Box<dyn Send>>;
 
 /// Each recipe that runs the program's code. It runs `step` once, or once on each thread.
-const RECIPES: [fn(&Client, Step) -> Result<Box<dyn Send>>; 3] = [
+const RECIPES: [Start; 3] = [
     |zk, step| Ok(Box::new(Election::new(zk, "/leader")?.latch(move |_| step())?)),
     |zk, step| {
         let queue = Queue::new(zk, "/queue")?;

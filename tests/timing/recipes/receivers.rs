@@ -38,13 +38,14 @@ fn new_clone_continues_where_the_others_are_and_an_idle_one_reports_their_freshn
         let zk = TestEnv::new(sim).client();
         zk.ensure_path("/node").expect("created");
         let watch = DataWatch::new(&zk, "/node").expect("legal");
+        let clone = || watch.clone();
         assert!(!watch.is_fresh());
-        watch.clone().recv().expect("the first state");
-        assert_late(watch.clone().recv_timeout(LIMIT));
+        clone().recv().expect("the first state");
+        assert_late(clone().recv_timeout(LIMIT));
         assert!(watch.is_fresh());
         zk.set_data("/node", "new", Version::Any).expect("there");
         assert!(!watch.is_fresh());
-        assert_eq!(watch.clone().recv().expect("a change").expect("a node").data, b"new");
+        assert_eq!(clone().recv().expect("a change").expect("a node").data, b"new");
         assert!(watch.is_fresh());
     });
 }

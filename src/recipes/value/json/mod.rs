@@ -8,8 +8,6 @@ mod tests;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::recipes::value::codec::from_json;
-
 pub(super) fn encode(value: &impl Serialize) -> Result<String, String> {
     let text = finite::check(value).and_then(|()| serde_json::to_string(value));
     text.map_err(|error| error.to_string())
@@ -23,7 +21,7 @@ pub(super) fn encode_update<T: Serialize + DeserializeOwned>(
     let stored = std::str::from_utf8(stored).map_err(|error| error.to_string())?;
     // A decoder's message may quote the data.
     let recode = |text: &str| {
-        let value: T = from_json(text.as_bytes()).map_err(|_| "the value cannot be read back")?;
+        let value: T = serde_json::from_str(text).map_err(|_| "the value cannot be read back")?;
         serde_json::to_string(&value).map_err(|error| error.to_string())
     };
     merge::merge(stored, encode(value)?, &recode).map(String::into_bytes)

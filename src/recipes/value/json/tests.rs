@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, HashSet};
 use serde::Deserialize;
 
 use super::*;
+use crate::recipes::value::codec::from_json;
 
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
@@ -68,13 +69,13 @@ fn update_keeps_unknown_members_as_text_and_drops_known_ones() {
 #[test]
 fn unknown_members_go_with_their_parent() {
     let stored = r#"{"limit":1,"hosts":{"a":{"x":1},"b":{"x":2}}}"#;
-    let updated = update(stored, |it| drop(it.hosts.remove("a")));
+    let updated = update(stored, |it| _ = it.hosts.remove("a"));
     assert_eq!(updated.as_deref(), Ok(r#"{"limit":1,"hosts":{"b":{"x":2}}}"#));
 }
 
 #[test]
 fn update_fails_if_an_unknown_member_has_no_place() {
-    let remove_first = |it: &mut Settings| drop(it.routes.remove(0));
+    let remove_first = |it: &mut Settings| _ = it.routes.remove(0);
     let known = update(r#"{"routes":[{"port":1},{"port":null}]}"#, remove_first);
     assert_eq!(known.as_deref(), Ok(r#"{"limit":0,"routes":[{}]}"#));
     let grown = update(r#"{"routes":[{"x":2}]}"#, |it| it.routes.push(Route { port: Some(1) }));
