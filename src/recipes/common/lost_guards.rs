@@ -2,7 +2,7 @@
 //!
 //! A session often survives the outage that has cost it a guard, and then the node stays.
 //! `guard = lock.acquire()?` drops the old guard only after the call. So the call releases that
-//! guard, if the calling thread has been told of the loss, and no other thread has ever polled the
+//! guard, if a poll has reported the loss to the calling thread, and no other thread has ever polled the
 //! guard. Another thread may be in the middle of a step, which only the node still protects.
 
 use std::cell::RefCell;
@@ -14,12 +14,12 @@ use crate::path;
 use crate::recipes::common::node_probe::NodeProbe;
 
 thread_local! {
-    /// The guards whose loss this thread has been told of, by the servers' path of their parent.
+    /// The guards whose loss a poll has reported to this thread, by the servers' path of their parent.
     static LOST: RefCell<HashMap<String, Vec<Weak<NodeProbe>>>> = RefCell::default();
 }
 
-/// Notes that a poll has told this thread of the guard's loss.
-pub(super) fn note_told(node: &Arc<NodeProbe>) {
+/// Notes that a poll has reported the guard's loss to this thread.
+pub(super) fn note_reported(node: &Arc<NodeProbe>) {
     if !node.release.list() {
         return;
     }
