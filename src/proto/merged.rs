@@ -24,6 +24,12 @@ pub(crate) fn is_plain_read(op: OpCode, frame: &[u8]) -> bool {
     matches!(op, OpCode::GetData | OpCode::GetChildren) && frame.last() == Some(&0)
 }
 
+/// Returns the path of an encoded read.
+#[inline]
+pub(crate) fn path_of(read: &[u8]) -> &[u8] {
+    read.get(REQUEST_BODY_OFFSET + 4..read.len().saturating_sub(1)).unwrap_or_default()
+}
+
 /// Merges `read` into the last frame of `out`, which begins at `start`. That frame is either a
 /// plain read or already a multi_read.
 pub(crate) fn merge(out: &mut Vec<u8>, start: usize, read: &[u8]) {

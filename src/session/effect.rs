@@ -26,8 +26,6 @@ pub(crate) enum Effect<T, W> {
     Publish(SessionState),
     /// Report the state to the listeners.
     Announce(SessionState),
-    /// Warn that merged replies of `bytes` bytes were in flight together; see `merge/copies.rs`.
-    LargeMergedReplies { bytes: usize },
 }
 
 impl<T, W> Effect<T, W> {

@@ -27,3 +27,18 @@ fn export_is_whole_if_the_servers_refuse_merged_reads() {
         }
     }
 }
+
+#[test]
+fn export_merges_the_reads_of_small_nodes_only() {
+    let terminal = Terminal::new();
+    terminal.shows(
+        "$ printf 'set -c /app/a/%s small\\n' {1..400} | zkctl batch -k; head -c 200000 /dev/zero >$TMP/large
+        $ printf \"set -c /app/b/%s @$TMP/large\\n\" {1..64} | zkctl batch -k",
+    );
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let connect = proxy.connect_string() + terminal.chroot.path();
+    terminal.shows(&format!("$ zkctl -z {connect} export -q /app | grep -c '\"path\"'\n467"));
+    // The batch in which the large nodes begin can miss seven of them.
+    let merged = proxy.merged_reply_bytes();
+    assert!((10_000..8 * 200_000).contains(&merged), "{merged}");
+}

@@ -65,9 +65,9 @@ fn client(server: &Scripted) -> Client {
 fn merged_read_of_a_missing_node_is_no_node() {
     let server = keeper();
     let zk = client(&server);
-    let data = zk.get_many(["/a", "/missing", "/b", "/c"]).expect("answered");
+    let data = zk.get_many(["/a", "/missing", "/b"]).expect("answered");
     let codes: Vec<_> = data.iter().map(|read| read.as_ref().err().and_then(Error::code)).collect();
-    assert_eq!(codes, [None, Some(Code::NoNode), None, None]);
+    assert_eq!(codes, [None, Some(Code::NoNode), None]);
     let lists = zk.submit_all(["/a", "/missing"].map(GetChildren::new)).expect("room");
     let lists: Vec<_> = lists.collect();
     assert!(lists[0].is_ok() && lists[1].as_ref().is_err_and(Error::is_no_node), "{lists:?}");

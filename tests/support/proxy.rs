@@ -455,6 +455,13 @@ impl Proxy {
         self.hub.lock().seen.clone()
     }
 
+    /// The total size of the merged replies among [`seen`](Self::seen).
+    pub fn merged_reply_bytes(&self) -> usize {
+        let is_merged =
+            |it: &Seen| it.way == Way::ToClient && matches!(it.kind, Kind::Merged { .. });
+        self.seen().into_iter().filter(is_merged).map(|it| it.bytes).sum()
+    }
+
     pub fn reset_counts(&self) {
         self.hub.change(|state| {
             state.counts = Counts::default();

@@ -31,7 +31,9 @@ impl IoThread {
         }
         // The caller may have acquired a guard since the last turn.
         self.machine.is_holder = self.is_holder();
-        if self.backlog.is_empty() && (self.can_send() || self.is_answerable_offline(&submit)) {
+        if self.backlog.is_empty()
+            && (self.can_send(&submit) || self.is_answerable_offline(&submit))
+        {
             if let Some(waiting) = self.send(submit, now) {
                 self.backlog.push_back(waiting);
             }
@@ -72,19 +74,23 @@ impl IoThread {
         due
     }
 
-    pub(super) fn can_send(&self) -> bool {
+    fn can_send(&self, submit: &Submit) -> bool {
         // A close has little time, and must not spend it on further round trips.
-        let awaits_replies = self.machine.is_saturated() && self.closing.is_none();
+        let awaits_replies = self.machine.must_wait(&submit.request) && self.closing.is_none();
         let has_room = self.machine.output().len() < MAX_OUTPUT_BYTES && !awaits_replies;
         self.machine.is_serving() && !self.is_leaving() && has_room
     }
 
     pub(super) fn send_backlog(&mut self, now: Instant) {
+        while let Some((op, count)) = self.machine.withdraw_batch(Completion::is_abandoned) {
+            self.shared.counters.unanswered(op, RequestOutcome::Unsent, count);
+            self.deliveries.record_dropped(count);
+        }
         self.send_backlog_while(Self::can_send, now);
     }
 
-    fn send_backlog_while(&mut self, can_send: impl Fn(&Self) -> bool, now: Instant) {
-        while !self.backlog.is_empty() && can_send(self) {
+    fn send_backlog_while(&mut self, can_send: impl Fn(&Self, &Submit) -> bool, now: Instant) {
+        while self.backlog.front().is_some_and(|submit| can_send(self, submit)) {
             let Some(submit) = self.backlog.pop_front() else {
                 break;
             };
@@ -98,7 +104,7 @@ impl IoThread {
     /// overtake earlier requests. They do overtake a request that waits for a reply, and those
     /// behind it, as they do during a reconnect.
     pub(super) fn force_send_backlog(&mut self, now: Instant) {
-        self.send_backlog_while(|io| io.machine.is_serving() && !io.is_leaving(), now);
+        self.send_backlog_while(|io, _| io.machine.is_serving() && !io.is_leaving(), now);
     }
 
     /// Passes a request to the session, unless its caller has abandoned it or the client answers it

@@ -1,7 +1,7 @@
 //! Requests in flight: their xids, and replies out of order.
 
 use super::*;
-use std::time::Duration;
+use crate::proto::buffer::Buffer;
 
 fn link(first_xid: i32) -> Link<u32, ()> {
     let now = Instant::now();
@@ -101,8 +101,8 @@ fn refusal_that_overtook_in_a_batch_has_its_turn_also_where_xids_wrap() {
         batch.extend_from_slice(&8_i32.to_be_bytes());
         batch.extend_from_slice(&[0; 8]);
     }
-    link.begin_batch(Buffer::copy_of(&batch), 7, 4, OpCode::GetData);
-    link.finish_batch();
+    link.begin_batch(Buffer::copy_of(&batch), 7, 4, OpCode::GetData, Instant::now());
+    link.finish_batches();
     // The last xid before the wrap-around, and the first one after it.
     assert!(matches!(link.match_reply(&header(i32::MAX, -6)), ReplyMatch::Deferred));
     assert!(matches!(link.match_reply(&header(1, -6)), ReplyMatch::Deferred));

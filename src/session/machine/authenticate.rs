@@ -106,7 +106,7 @@ impl<T, W: Clone> Machine<T, W> {
         let is_ready =
             |link: &&mut Link<T, W>| link.phase != LinkPhase::Handshake && link.sasl.is_none();
         if let Some(link) = self.link.as_mut().filter(is_ready) {
-            link.finish_batch();
+            link.finish_batches();
             send_auth(link, &self.auths, index);
         }
     }

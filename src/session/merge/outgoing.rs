@@ -12,7 +12,8 @@ use zeroize::Zeroize;
 
 use crate::proto::jute::Reader;
 use crate::proto::merged;
-use crate::session::merge::policy::{MAX_RESULTS_LEN, MERGE_OVERHEAD, MergePolicy, ReadId};
+use crate::session::merge::policy::{MAX_READS, MERGE_OVERHEAD, MergePolicy};
+use crate::session::merge::read_id::ReadId;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -32,8 +33,6 @@ struct OpenFrame {
     /// The number of reads that are encoded in the frame. A duplicate of the preceding read is not
     /// encoded.
     records: usize,
-    /// By how many bytes the largest possible results of the records stay below their limit.
-    results_room: usize,
     /// Whether the frame has reached its limit, so that no further read may join.
     is_full: bool,
     last_read: ReadId,
@@ -154,17 +153,15 @@ impl Outgoing {
                 && merged::ends_with(&self.bytes, open.start, frame)
             {
                 open.reads += 1;
-                open.is_full = open.reads >= policy.max_reads();
+                open.is_full = open.reads >= MAX_READS;
                 return (open.reads, true);
             }
         }
         let room = policy.max_len().saturating_sub(frame.len());
-        let result_len = policy.result_len(read);
         self.reserve_if_secret(frame.len() + MERGE_OVERHEAD);
         match &mut self.open {
             Some(open)
                 if !open.is_full
-                    && result_len <= open.results_room
                     && policy.allows_more_records()
                     && self.bytes.len() - open.start <= room =>
             {
@@ -175,20 +172,16 @@ impl Outgoing {
                 policy.add_record(read);
                 open.reads += 1;
                 open.records += 1;
-                open.results_room -= result_len;
                 open.last_read = read;
-                open.is_full = open.reads >= policy.max_reads() || open.results_room < result_len;
+                open.is_full = open.reads >= MAX_READS || open.records >= policy.max_records();
                 (open.reads, false)
             }
             _ => {
-                let results_room = MAX_RESULTS_LEN.saturating_sub(result_len);
-                let is_full = policy.max_reads() <= 1 || results_room < result_len;
                 self.open = Some(OpenFrame {
                     start: self.bytes.len(),
                     reads: 1,
                     records: 1,
-                    results_room,
-                    is_full,
+                    is_full: policy.max_records() <= 1,
                     last_read: read,
                 });
                 self.append(frame, xid);
@@ -290,7 +283,7 @@ mod tests {
     /// Appends a read, and returns how many its frame has now.
     fn read(out: &mut Outgoing, path: &str, policy: &mut MergePolicy) -> usize {
         let get = get(path);
-        out.push_read(&get, 1, ReadId::of(&get), policy).0
+        out.push_read(&get, 1, ReadId::of(OpCode::GetData, &get), policy).0
     }
 
     fn ping(out: &mut Outgoing) {
@@ -388,11 +381,12 @@ mod tests {
 
     #[test]
     fn frame_has_no_more_reads_than_the_policy_allows_also_if_they_repeat() {
-        for last in [1, 100] {
+        for (last, most) in [(1, MAX_READS), (1_000, 31)] {
             let mut out = Outgoing::default();
             let mut policy = MergePolicy::new();
-            let reads = (0..100).map(|n| read(&mut out, &format!("/{}", last.min(n)), &mut policy));
-            assert_eq!(reads.max(), Some(policy.max_reads()), "{last}");
+            let reads =
+                (0..1_000).map(|n| read(&mut out, &format!("/{}", last.min(n)), &mut policy));
+            assert_eq!(reads.max(), Some(most), "{last}");
         }
     }
 

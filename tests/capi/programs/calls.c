@@ -208,17 +208,28 @@ static void on_missing_node(int rc, const char *value, int len, const struct Sta
     on_stat(rc, stat, data);
 }
 
-/* Creates the file that is its argument once all reads are open. */
-static void many_open_reads_are_completed(void) {
-    zhandle_t *zh = open_handle();
+static void on_any_node(int rc, const char *value, int len, const struct Stat *stat, const void *data) {
+    on_missing_node(rc == ZOK ? ZNONODE : rc, value, len, stat, data);
+}
+
+static void open_reads(zhandle_t *zh, const char *prefix) {
     char path[32];
     for (int i = 0; i < 100; i++) {
-        snprintf(path, sizeof path, "/missing-%d", i);
-        check_rc(zoo_aget(zh, path, 0, on_missing_node, NULL), ZOK, path);
+        snprintf(path, sizeof path, "/%s-%d", prefix, i);
+        check_rc(zoo_aget(zh, path, 0, on_any_node, NULL), ZOK, path);
     }
-    FILE *marker = fopen(argument, "w");
-    check(marker && !fclose(marker), "%s: %s", argument, strerror(errno));
-    check(reaches(&completions, 100), "%d completions", completions);
+}
+
+/* Reads the small nodes three times, and then the large ones twice. Adds a byte to the file that is its
+ * argument once all reads of a round are open. */
+static void many_open_reads_are_completed(void) {
+    zhandle_t *zh = open_handle();
+    for (int round = 1; round <= 5; round++) {
+        open_reads(zh, round <= 3 ? "small" : "large");
+        FILE *marker = fopen(argument, "a");
+        check(marker && fputc('x', marker) != EOF && !fclose(marker), "%s: %s", argument, strerror(errno));
+        check(reaches(&completions, 100 * round), "%d completions", completions);
+    }
     zookeeper_close(zh);
 }
 

@@ -244,7 +244,6 @@ impl Model {
                     assert_ne!(self.announced_state, Some(state), "announced twice");
                     self.announced_state = Some(state);
                 }
-                Effect::LargeMergedReplies { .. } => {}
             }
         }
         assert_eq!(self.announced_state, self.published_state, "published and not announced");

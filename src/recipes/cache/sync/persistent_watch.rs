@@ -41,7 +41,8 @@ struct ReadPlan {
     /// The nodes of the current level that an opening `Glob` lacks. Their data comes before their
     /// lists, whose small replies would widen a holder's read window too far.
     new_nodes: PathList,
-    /// The large nodes of the current level, which are listed before their data is read.
+    /// The large nodes of the current level, which are listed before their data is read, and the
+    /// small nodes with many children.
     large_nodes: PathList,
     /// The large nodes at the limit of depth, whose stat is read before their data.
     large_leaves: PathList,
@@ -49,7 +50,7 @@ struct ReadPlan {
     outdated_nodes: PathList,
     /// The small nodes of the current level, whose data is read first.
     small_nodes: PathList,
-    /// The small nodes that have children, which are listed next.
+    /// The small nodes that have few children, which are listed next.
     small_parents: PathList,
     /// The nodes to compare next, each with its descendants.
     next_level: PathList,
@@ -218,10 +219,11 @@ impl ReadPlan {
         descends: bool,
     ) {
         for (path, reply) in node_replies {
-            let Some((names, stat)) = reply else {
+            let Some((mut names, stat)) = reply else {
                 tree.remove_subtree(&path);
                 continue;
             };
+            names.sort();
             sync.note_listed(tree, &path, &stat);
             tree.retain_children(&path, &names);
             if descends {
@@ -289,7 +291,9 @@ impl ReadPlan {
                 }
             };
             if stat.num_children > 0 && !sync.is_at_max_depth(&path) {
-                self.small_parents.push(path.clone());
+                let is_wide = stat.num_children > MAX_SHORT_LIST_LEN;
+                let parents = if is_wide { &mut self.large_nodes } else { &mut self.small_parents };
+                parents.push(path.clone());
             } else if known.may_have_children {
                 tree.retain_children(&path, &ChildNames::default());
             }
@@ -394,3 +398,6 @@ impl<R> BatchedReads<R> {
 
 /// The number of reads that are submitted together.
 const BATCH_LEN: usize = 128;
+
+/// Longer lists are read with their stat, because a server shares only those among its clients.
+const MAX_SHORT_LIST_LEN: i32 = 100;

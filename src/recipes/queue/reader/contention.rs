@@ -136,7 +136,7 @@ const MIN_FAR_ATTEMPT: Duration = Duration::from_millis(1);
 /// Each attempt raises the estimate of the shortest attempt by at most this fraction (1/64).
 const ESTIMATE_GROWTH: u32 = 64;
 
-/// Bounds the reads that may be in vain. The client merges about this many reads into one request.
+/// Bounds the reads that may be in vain.
 const MAX_EXTRA_READS: usize = 24;
 
 /// Larger items are not read ahead. This bounds the data that one read may transfer in vain.

@@ -8,15 +8,37 @@ use super::*;
 use crate::proto::reply;
 use crate::proto::stat::Stat;
 use crate::proto::{merged, multi};
+use crate::session::merge::read_id::ReadId;
 
 impl Fixture {
-    /// Returns a machine that serves, and merges reads.
-    pub(super) fn merging() -> Self {
+    /// Returns a machine that serves and merges reads, and knows that the tests' nodes are small.
+    fn merging() -> Self {
         Self::merging_with(options())
     }
 
-    /// The xids of the requests after the handshake start at 1.
     fn merging_with(options: Options) -> Self {
+        let mut fixture = Self::without_sizes(options);
+        let named = ["/a", "/b", "/c", "/d", "/common"].map(String::from);
+        fixture.know((0..200).map(|n| format!("/{n}")).chain(named));
+        fixture
+    }
+
+    /// Lets the machine know, and confirm, that these nodes are small.
+    fn know(&mut self, paths: impl Iterator<Item = String>) {
+        let sizes = &mut self.machine.link.as_mut().unwrap().known_sizes;
+        for path in paths {
+            for op in [OpCode::GetData, OpCode::GetChildren].repeat(2) {
+                sizes.on_reply(ReadId::new(op, path.as_bytes()), 100, self.now);
+            }
+        }
+    }
+
+    fn is_saturated(&self) -> bool {
+        self.machine.must_wait(&reads(OpCode::GetData, 0..1, 0))
+    }
+
+    /// The xids of the requests after the handshake start at 1.
+    pub(super) fn without_sizes(options: Options) -> Self {
         let mut fixture = Self::with(Options { first_xid: i32::MAX, ..options });
         fixture.machine.merge_reads(true);
         fixture.serve();
@@ -105,10 +127,10 @@ fn reads_wait_for_others_only_while_many_requests_are_in_flight() {
     fixture.request(OpCode::SetData, 21, None);
     assert_eq!(fixture.wrote_ops(), [4, 5]);
     // The frame is full, so no more reads may join.
-    for token in 22..=60 {
+    for token in 22..=90 {
         fixture.get(token);
     }
-    assert_eq!(fixture.wrote_ops(), [22; 4], "the first ones");
+    assert_eq!(fixture.wrote_ops(), [22; 2], "the first ones");
 }
 
 #[test]
@@ -200,7 +222,7 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
             }
             fixture.get(token);
         }
-        assert!(fixture.machine.is_saturated() || !with_common);
+        assert!(fixture.is_saturated() || !with_common);
         // The last reads wait for others.
         fixture.request(OpCode::SetData, 0, None);
         let mut most = 0;
@@ -215,7 +237,7 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
             most = most.max(reads.len());
             copies += reads.iter().filter(|read| read.ends_with(b"/common\0")).count();
         }
-        assert!(!fixture.machine.is_saturated());
+        assert!(!fixture.is_saturated());
         (most, copies)
     };
     (0..5).for_each(|_| _ = (read_all(false), read_all(true)));
@@ -223,7 +245,7 @@ fn merged_reads_in_flight_are_bounded_however_small_their_nodes_were() {
 }
 
 impl Fixture {
-    /// Reads missing nodes until the machine expects small replies. Returns the most records in
+    /// Reads missing nodes. Returns the most records in
     /// one frame, and the most merged records in flight that read `/common`.
     fn read_missing_nodes(
         &mut self,
@@ -292,24 +314,6 @@ fn fewer_copies_are_in_flight_if_the_servers_accept_larger_nodes() {
 }
 
 #[test]
-fn large_result_limits_the_reads_of_its_kind_after_any_number_of_small_results() {
-    for (op, records) in [
-        (OpCode::GetData, [6, 31]),
-        (OpCode::GetChildren, [31, 6]),
-        (OpCode::GetChildren2, [31, 6]),
-    ] {
-        // The result counts whether the client accepts it or not.
-        for max_reply in [1 << 20, 64 << 20] {
-            let mut fixture = Fixture::merging_with(Options { max_reply, ..options() });
-            fixture.request(op, 1, None);
-            fixture.wrote();
-            fixture.reply(1, 1, 0, &vec![0; 5 << 20]).unwrap();
-            assert_eq!(fixture.most_records(), records, "{op:?}, {max_reply}");
-        }
-    }
-}
-
-#[test]
 fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
     let mut fixture = Fixture::merging();
     fixture.read_first(1);
@@ -318,7 +322,7 @@ fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
     assert!(waits(&fixture));
     let first = fixture.wrote().remove(0);
     fixture.pass(50);
-    fixture.reply(first.xid, 1, 0, &results(&[0; 8])).unwrap();
+    fixture.reply(first.xid, 1, 0, &results(&[0; 31])).unwrap();
     (0..20).for_each(|token| fixture.get_at(["/a", "/b"][token as usize % 2], token));
     assert!(!waits(&fixture));
 }
@@ -327,6 +331,7 @@ fn requests_do_not_wait_for_a_near_server_that_has_become_slow() {
 fn merged_reads_make_no_request_that_a_server_refuses_as_too_large() {
     for (max_request, least, most) in [(1 << 20, 10_000, 16_384), (8_000, 5_000, 8_000)] {
         let mut fixture = Fixture::merging_with(Options { max_request, ..options() });
+        fixture.know((0..16).map(|token| format!("/{token:0>2600}")));
         for token in 0..16 {
             fixture.get_at(&format!("/{token:0>2600}"), token);
         }
@@ -496,8 +501,7 @@ fn server_is_asked_with_the_handshake_whether_it_knows_merged_reads() {
         fixture.reply(1, 1, err, &[]).unwrap();
         assert!(fixture.machine.is_serving());
         assert_eq!(fixture.machine.merges_reads(), merges);
-        fixture.get(1);
-        fixture.get(2);
+        fixture.batch(2, 1);
         assert_eq!(fixture.wrote().len(), if merges { 1 } else { 2 });
     }
     let mut fixture = Fixture::new();
@@ -550,32 +554,6 @@ fn repeated_reads_do_not_count_for_the_size_of_the_results() {
         fixture.get_at(path, 0);
     }
     assert_eq!(fixture.machine.link.as_mut().unwrap().split_merged(fixture.now), 4);
-}
-
-#[test]
-fn small_node_is_remembered_if_it_is_read_behind_a_write() {
-    let mut fixture = Fixture::merging();
-    fixture.request(OpCode::SetData, 1, None);
-    fixture.get_at("/a", 2);
-    fixture.wrote();
-    (1..=2).for_each(|xid| fixture.reply(xid, 1, 0, &[]).unwrap());
-    (3..=4).for_each(|token| fixture.get_at("/a", token));
-    assert_eq!(fixture.wrote_ops(), [22]);
-}
-
-#[test]
-fn reads_are_not_merged_after_a_huge_reply_however_many_writes_follow() {
-    let mut fixture = Fixture::merging();
-    fixture.get(1);
-    fixture.wrote();
-    fixture.oversize(1).unwrap();
-    for xid in 2..100 {
-        fixture.request(OpCode::SetData, 2, None);
-        fixture.wrote();
-        fixture.reply(xid, 9, 0, &[]).unwrap();
-    }
-    (3..=4).for_each(|token| fixture.get(token));
-    assert_eq!(fixture.wrote_ops(), [4, 4]);
 }
 
 #[test]

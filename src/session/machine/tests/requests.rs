@@ -324,7 +324,7 @@ fn a_heartbeat_overtakes_the_rest_of_a_batch_that_waits_for_the_window() {
     fixture.machine.needs_leader = true;
     fixture.batch(20, 1);
     assert_eq!(fixture.wrote().len(), 16);
-    assert!(fixture.machine.is_saturated());
+    assert!(fixture.machine.must_wait(&reads(OpCode::GetData, 0..1, 2)));
     fixture.pass(750);
     fixture.machine.tick(fixture.now).unwrap();
     assert_eq!(fixture.wrote_ops(), [OpCode::Sync.raw()]);
@@ -338,7 +338,7 @@ fn a_heartbeat_overtakes_the_rest_of_a_batch_that_waits_for_the_window() {
 #[test]
 fn the_rest_of_a_batch_precedes_credentials_and_the_close_and_ends_with_its_connection() {
     let waiting = || {
-        let mut fixture = Fixture::merging();
+        let mut fixture = Fixture::without_sizes(options());
         fixture.batch(17, 1);
         fixture.wrote();
         fixture

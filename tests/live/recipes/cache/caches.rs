@@ -203,7 +203,11 @@ fn reconnect_reads_large_data_only_if_it_changed() {
     let counts = proxy.counts();
     let sent = &counts.to_server;
     figure("requests after a reconnect, for 302 nodes", sent);
-    assert_eq!(sent.ops.get(&op::GET_CHILDREN2), Some(&50), "one for each node with much data");
+    assert_eq!(
+        sent.ops.get(&op::GET_CHILDREN2),
+        Some(&51),
+        "one for each node with much data or many children"
+    );
     await_same(&cache, &writer);
 }
 
