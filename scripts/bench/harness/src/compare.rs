@@ -227,7 +227,8 @@ impl Bench {
                     "ours" => 1.0,
                     _ => continue,
                 };
-                if let Err(error) = self.rate(cell, peer, factor * self.options.seconds) {
+                let Some(work) = cell.rate_for(peer.name) else { continue };
+                if let Err(error) = self.rate(&work, peer, factor * self.options.seconds) {
                     eprintln!("{}, {cell}: {error}", peer.name);
                 }
             }

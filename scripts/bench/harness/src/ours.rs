@@ -9,7 +9,7 @@ pub mod trial;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -69,9 +69,10 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
     let data = data.as_slice();
     let figures = match job.work.as_str() {
         "sync-get" => {
-            let nodes = Nodes::new(job.size);
+            let nodes = known_nodes(job, zk)?;
             sync(job, || same(zk.get_data(nodes.random())?.0.len(), job.size))
         }
+        "sync-first" => first_reads(job),
         "sync-set" => sync(job, || Ok(zk.set_data(&path, data, Version::Any).map(drop)?)),
         "sync-list" => {
             let path = list_node(job.size);
@@ -82,7 +83,7 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
             sync(job, || same(zk.call(op::GetChildren::new(&*path))?.len(), job.size))
         }
         "pipe-get" => {
-            let nodes = Nodes::new(job.size);
+            let nodes = known_nodes(job, zk)?;
             let get = || op::GetData::new(nodes.random());
             pipe(job, zk, batch, get, |(got, _)| same(got.len(), job.size))
         }
@@ -103,6 +104,28 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
         },
     };
     figures.map(Some)
+}
+
+/// Returns the nodes for repeated reads. A client with several callers reads each of them first.
+fn known_nodes(job: &Job, zk: &Client) -> Result<Nodes> {
+    let nodes = Nodes::new(job.size);
+    if job.n > 1 {
+        zk.submit_all(nodes.all().map(op::GetData::new))?.try_for_each(|read| read.map(drop))?;
+    }
+    Ok(nodes)
+}
+
+/// The threads read each node once, and then go on with a new client.
+fn first_reads(job: &Job) -> Result<String> {
+    let paths: Vec<_> = Nodes::new(job.size).all().collect();
+    let clients: Vec<_> = (0..16).map(|_| connect(job)).collect::<Result<_>>()?;
+    let count = AtomicUsize::new(0);
+    sync(job, || {
+        let number = count.fetch_add(1, Ordering::Relaxed);
+        let zk =
+            clients.get(number / paths.len()).ok_or("the round is too long for first reads")?;
+        same(zk.get_data(paths[number % paths.len()])?.0.len(), job.size)
+    })
 }
 
 fn same(got: usize, wanted: usize) -> Result<()> {

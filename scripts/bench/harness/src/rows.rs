@@ -47,6 +47,8 @@ pub const CHILDREN: usize = 10_000;
 
 const READ: Cell = cell(REAL, "sync-get", 1, 100);
 const SHARED_READ: Cell = cell(REAL, "sync-get", 64, 100);
+const FIRST_READ: Cell = cell(REAL, "sync-first", 64, 100);
+const BULK_READ: Cell = cell(NEAR, "get-many", 5_000, 100);
 const PIPELINED_READ: Cell = cell(REAL, "pipe-get", 1000, 100);
 const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
 const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
@@ -59,8 +61,9 @@ const POOL: Cell = cell(FAR, "pool-300", 32, 1_000);
 const LARGE_POOL: Cell = cell(FAR, "pool-1000", 100, 1_000);
 
 /// The first table of RESULTS.md.
-pub const MAIN: [Cell; 11] = [
+pub const MAIN: [Cell; 12] = [
     READ,
+    FIRST_READ,
     SHARED_READ,
     PIPELINED_READ,
     WRITE,
@@ -74,15 +77,21 @@ pub const MAIN: [Cell; 11] = [
 ];
 
 /// The table of the slower servers.
-pub const SLOWER: [Cell; 12] = [
+pub const SLOWER: [Cell; 18] = [
     Cell { server: FSYNC, ..SHARED_WRITE },
     Cell { server: FSYNC, ..LOCK },
     Cell { server: FSYNC, ..POOL },
     Cell { server: FSYNC, ..LARGE_POOL },
+    Cell { server: NEAR, ..FIRST_READ },
+    BULK_READ,
     NEAR_READ,
+    Cell { server: NEAR, ..PIPELINED_READ },
     Cell { server: NEAR, ..LOCK },
     Cell { server: NEAR, ..POOL },
     Cell { server: NEAR, ..LARGE_POOL },
+    Cell { server: FAR, ..BULK_READ },
+    Cell { server: FAR, ..SHARED_READ },
+    Cell { server: FAR, ..PIPELINED_READ },
     FAR_LOCK,
     FAR_DEBIAN_LOCK,
     POOL,
@@ -95,7 +104,7 @@ pub const IDLE_CACHE: Cell = cell(REAL, "cache", 2_000, 1_000);
 pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
 
 /// The table of the project's README, which also shows the [`PLOT`].
-pub const README: [Cell; 3] = [NEAR_READ, FAR_LOCK, POOL];
+pub const README: [Cell; 4] = [BULK_READ, NEAR_READ, FAR_LOCK, POOL];
 
 /// The panels of the plot, line by line.
 pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARED_LOCK];
@@ -116,10 +125,11 @@ pub fn all() -> Vec<Cell> {
     };
     let all = [NULL, REAL, FSYNC, NEAR, FAR];
     add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
+    add(&[REAL, NEAR, FAR], "sync-first", &[(64, 100)]);
     add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
     add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
     add(&[NULL, REAL], "sync-names", &[(1, CHILDREN)]);
-    add(&[NULL, REAL], "pipe-get", &[(100, 100), (1000, 100), (100, 4096), (16, big)]);
+    add(&[NULL, REAL, NEAR, FAR], "pipe-get", &[(100, 100), (1000, 100), (100, 4096), (16, big)]);
     add(&[NULL, REAL], "pipe-set", &[(100, 100), (1000, 100)]);
     add(&[NULL, REAL], "pipe-create", &[(100, 100), (1000, 100)]);
     add(&[REAL], "pipe-mix-100", &[(1000, 100)]);
@@ -148,6 +158,7 @@ pub fn all() -> Vec<Cell> {
     }
     for work in ["get-many", "walk", "cache"] {
         add(&[FAR], work, &[(200_000, 100)]);
+        add(&[NEAR, FAR], work, &[(BULK_READ.n, 100)]);
     }
     for work in KEPT {
         add(&[REAL], work, &[(1000, 0)]);
@@ -212,6 +223,10 @@ impl Cell {
     /// nodes makes one call for each, with 1,000 in flight.
     pub fn rate_for(&self, peer: &str) -> Option<Self> {
         let work = match self.work {
+            // Only this crate's client remembers what it has read.
+            "sync-first" if peer != "ours" => {
+                return Some(Self { work: "sync-get", ..self.clone() });
+            }
             _ if self.is_rate() => return Some(self.clone()),
             "make" if peer != "ours" => "pipe-create",
             "get-many" if peer != "ours" => "pipe-get",
@@ -255,9 +270,12 @@ impl Cell {
         };
         let backlog = grouped(self.size);
         let work = match (self.work, self.n) {
-            ("sync-get", _) => format!("read, {callers}"),
+            ("sync-get", 1) => format!("read, {callers}"),
+            ("sync-get", _) => format!("repeated read, {callers}"),
+            ("sync-first", _) => format!("first read, {callers}"),
+            ("get-many", _) => format!("first read, {n} nodes at once"),
             ("sync-set", _) => format!("write, {callers}"),
-            ("pipe-get", _) => format!("read, {n} in flight"),
+            ("pipe-get", _) => format!("repeated read, {n} in flight"),
             ("lock", _) => format!("lock, {callers}"),
             ("lock-sessions", _) => format!("lock, {n} separate clients"),
             ("add", _) => format!("counter, {callers}"),

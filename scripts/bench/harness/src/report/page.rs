@@ -32,7 +32,10 @@ Operations per second, at commit `{commit}`.
 
 - The last column divides this crate's rate by that of the fastest other client in the row.
   {VERDICT_RULE}
-- Threads of one client share its session. This crate merges their reads and their additions, and
+- A first read is of a node that the client has not read before. This crate merges repeated reads of
+  small nodes, and first reads only if they are submitted at once, as by `get_many`. The other clients
+  have no such call, and keep 1,000 reads in flight.
+- Threads of one client share its session. This crate merges their additions, and
   passes a lock from one to the next. Separate clients have a session each, as separate processes do.
 - An operation on a lock is an acquisition and a release. One on a queue removes an item.
 - `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
