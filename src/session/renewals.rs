@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 pub(crate) struct Renewals {
     /// When the renewing replies arrived, oldest first; at most one in each T/64.
     arrivals: VecDeque<Instant>,
+    /// The time from which the next arrival is recorded.
+    next_record_at: Option<Instant>,
 }
 
 /// What a reply proves.
@@ -24,6 +26,25 @@ pub(crate) struct Renewal {
 }
 
 impl Renewals {
+    /// Notes the arrival of a renewing reply. Returns whether it was recorded.
+    #[inline]
+    pub(crate) fn record(&mut self, sent: Instant, now: Instant, timeout: Duration) -> bool {
+        let is_due = self.next_record_at.is_none_or(|at| now >= at);
+        if is_due {
+            self.forget_before(sent);
+            self.arrivals.push_back(now);
+            self.next_record_at = Some(now + timeout / 64);
+        }
+        is_due
+    }
+
+    /// Keeps only the last of the arrivals up to `sent`.
+    fn forget_before(&mut self, sent: Instant) {
+        while self.arrivals.get(1).is_some_and(|next| *next <= sent) {
+            self.arrivals.pop_front();
+        }
+    }
+
     /// Notes a renewing reply. The handshake of its connection counts as an earlier one.
     pub(crate) fn on_reply(
         &mut self,
@@ -32,15 +53,10 @@ impl Renewals {
         handshake_at: Instant,
         timeout: Duration,
     ) -> Renewal {
-        while self.arrivals.get(1).is_some_and(|next| *next <= sent) {
-            self.arrivals.pop_front();
-        }
+        self.forget_before(sent);
         let last = self.arrivals.front().copied().filter(|at| *at <= sent);
         let from = sent.min(last.map_or(handshake_at, |at| at.max(handshake_at)) + timeout / 8);
-        let is_recorded = self.arrivals.back().is_none_or(|last| now >= *last + timeout / 64);
-        if is_recorded {
-            self.arrivals.push_back(now);
-        }
+        let is_recorded = self.record(sent, now, timeout);
         Renewal { from, needs_heartbeat: is_recorded && now > from + timeout / 16 }
     }
 }

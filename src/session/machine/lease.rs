@@ -53,10 +53,11 @@ impl<T, W: Clone> Machine<T, W> {
         let is_renewal = !self.needs_leader || code == 0 && op.reaches_leader();
         let Some(link) = self.link.as_mut().filter(|_| is_renewal) else { return };
         let timeout = self.negotiated_timeout;
-        let renewal = self.renewals.on_reply(sent, now, link.handshake_at, timeout);
         if !self.needs_leader {
+            self.renewals.record(sent, now, timeout);
             return self.extend_lease(sent);
         }
+        let renewal = self.renewals.on_reply(sent, now, link.handshake_at, timeout);
         if renewal.needs_heartbeat {
             link.heartbeat.ping_by(now);
         }
