@@ -131,7 +131,7 @@ watch_user!(children_watch, ChildrenWatch, Children, of_children);
 pub fn shared_count(reader: &Reader) -> Option<Box<dyn Follower>> {
     let path = reader.world.choose(&PATHS[..4]);
     let count = SharedCount::new(&reader.client, path, SEED).unwrap();
-    follower(reader, ("SharedCount", Aspect::Number), path, move |_, timeout| {
+    follower(reader, ("SharedCount", Aspect::Count), path, move |_, timeout| {
         match count.recv_timeout(timeout) {
             Ok(number) => Step::Delivered((number_state(Some(number)), None)),
             Err(error) if error.recipe() == Some(&RecipeError::Unreadable) => {

@@ -35,6 +35,8 @@ pub enum Aspect {
     Cached,
     Children,
     Number,
+    /// The number of a `SharedCount`.
+    Count,
     /// Of an instance of a service. It is left out as in `Cached`.
     Address,
 }
@@ -69,6 +71,11 @@ impl Moment {
                 format!("{names:?}")
             }),
             Aspect::Number => number_state(node.map_or(Some(SEED), |it| parse_number(&it.data))),
+            // A node that nobody has written to is only a parent.
+            Aspect::Count => match node {
+                Some(it) if it.data.is_empty() && it.mzxid == it.czxid => number_state(Some(SEED)),
+                _ => self.state(path, Aspect::Number),
+            },
             Aspect::Address => {
                 let record = String::from_utf8_lossy(&node?.data);
                 Some(record.split_once(r#""address":""#)?.1.split_once('"')?.0.to_owned())
