@@ -7,13 +7,11 @@
 use std::fs::File;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Once};
-use std::thread;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use signal_hook::consts::{SIGTTIN, SIGTTOU};
 
-use crate::escape::Stderr;
-use crate::outage::would_output_stop_zkctl;
+use crate::outage::{note_in_background, would_output_stop_zkctl};
 use crate::signals::is_any_pending;
 
 /// Shared by the main thread and the thread that waits for the first process.
@@ -51,10 +49,7 @@ impl BackgroundGroup {
             let _ = kill_process_group(first, Signal::KILL);
         }
         if !would_output_stop_zkctl() {
-            let remedy = self.remedy;
-            let print = move || Stderr::print(format_args!("zkctl: {CAUSE}; {remedy}\n"));
-            // In a thread of its own, because a write can block.
-            self.note.call_once(|| drop(thread::Builder::new().spawn(print)));
+            self.note.call_once(|| note_in_background(format!("{CAUSE}; {}", self.remedy)));
         }
     }
 

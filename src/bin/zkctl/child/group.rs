@@ -1,5 +1,5 @@
 //! A command whose [members](super::members) and [steps under `timeout`](super::timeouts) are ended,
-//! and whose daemons survive.
+//! and whose daemons survive. This is for systems without a subreaper or /proc, such as macOS.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -34,7 +34,7 @@ impl GroupJob {
         setup: JobSetup<'_>,
         spawn: impl FnOnce(Command) -> io::Result<Child>,
     ) -> io::Result<Self> {
-        let JobSetup { command, mark, shared_group, background, helper_input } = setup;
+        let JobSetup { command, mark, shared_group, background, helper_input, .. } = setup;
         let mut watchdog = Watchdog::start(mark, helper_input)?;
         let first = programs::tied(command).and_then(spawn).inspect_err(|_| watchdog.end())?;
         let pid = Pid::from_child(&first);

@@ -22,11 +22,22 @@ use serde::{Deserialize, Serialize};
 pub(super) enum Message {
     /// The subreaper is to start this command. `shared_group` is zkctl's process group, if the
     /// command stays in it.
-    Run { command: Vec<OsString>, shared_group: Option<RawPid> },
+    Run { command: Vec<OsString>, shared_group: Option<RawPid>, mark: String },
+    /// The subreaper is to spare these processes, and not those that look like daemons later.
+    Spare(Spared),
     /// The watchdog is to guard this first process, which zkctl has started in `group`.
     Watch { first: RawPid, group: RawPid },
     /// Replaces the previous deadline.
     Deadline(Deadline),
+}
+
+/// The descendants that are no part of the command's work, with all their own descendants.
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(super) struct Spared {
+    /// The Unix sessions of daemons.
+    pub(super) sessions: Vec<RawPid>,
+    /// Whether an orphan that ignores SIGHUP is spared too.
+    pub(super) nohup: bool,
 }
 
 /// When the helper acts for a silent zkctl, and how.
@@ -53,7 +64,16 @@ pub(super) enum Report {
     Started { pid: RawPid },
     NotStarted { error: String },
     Stopped { signal: i32 },
-    Ended { wait_status: i32 },
+    Ended(FirstEnd),
+}
+
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub(super) struct FirstEnd {
+    pub(super) wait_status: i32,
+    /// Whether the process has become the command's program.
+    pub(super) has_started: bool,
+    /// Whether it has left no descendant.
+    pub(super) was_last: bool,
 }
 
 /// The socket closes when the last clone is dropped.

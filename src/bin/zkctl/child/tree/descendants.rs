@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, RawPid, Signal, getpgid, kill_process, kill_process_group, test_kill_process,
+    Pid, RawPid, Signal, getpgid, getsid, kill_process, kill_process_group, test_kill_process,
 };
 
 use crate::child::job::POLL_INTERVAL;
@@ -16,12 +16,19 @@ use crate::child::process_table::{self, Process};
 /// Parents come before their children. The list can lack processes, because /proc changes while it
 /// is read, and may hide a process together with its parent. So an empty list proves nothing.
 pub(super) struct Descendants {
-    all: Vec<Descendant>,
-    first: Option<Pid>,
+    pub(super) all: Vec<Descendant>,
+    pub(super) first: Option<Pid>,
+    pub(super) subreaper: Pid,
+    /// zkctl's Unix session.
+    pub(super) session: RawPid,
+    /// The daemons, which are not among `all`.
+    pub(super) spared: Vec<Descendant>,
 }
 
-struct Descendant {
-    pid: Pid,
+pub(super) struct Descendant {
+    pub(super) pid: Pid,
+    pub(super) parent: Pid,
+    pub(super) session: RawPid,
     /// `None` if the group is unknown, or has no number in this pid namespace.
     group: Option<Pid>,
     name: String,
@@ -39,8 +46,13 @@ enum Target {
 
 impl Descendants {
     /// `first` is the command's first process, even if it has ended. `shared_group` is zkctl's
-    /// process group, if the command has started in it.
-    pub(super) fn of(subreaper: Pid, first: Option<Pid>, shared_group: Option<RawPid>) -> Self {
+    /// process group, if the command has started in it, and `session` is zkctl's Unix session.
+    pub(super) fn of(
+        subreaper: Pid,
+        first: Option<Pid>,
+        shared_group: Option<RawPid>,
+        session: RawPid,
+    ) -> Self {
         let mut children: HashMap<RawPid, Vec<Process>> = HashMap::new();
         for process in process_table::from_proc().unwrap_or_default() {
             children.entry(process.parent).or_default().push(process);
@@ -49,9 +61,10 @@ impl Descendants {
             let shown = children.remove(&parent.as_raw_pid()).unwrap_or_default();
             let mut hidden = hidden_children(parent);
             hidden.retain(|pid| shown.iter().all(|child| child.pid != pid.as_raw_pid()));
-            let hidden = hidden.into_iter().map(move |pid| Descendant::hidden(pid, shared_group));
+            let hide = move |pid| Descendant::hidden(pid, shared_group, session);
+            let hidden = hidden.into_iter().map(hide);
             let all = shown.into_iter().filter_map(Descendant::shown).chain(hidden);
-            all.map(move |child| Descendant { is_parent_forbidden, ..child })
+            all.map(move |child| Descendant { parent, is_parent_forbidden, ..child })
         };
         let mut all = Vec::from_iter(children_of(subreaper, false));
         let mut next = 0;
@@ -59,7 +72,42 @@ impl Descendants {
             all.extend(children_of(parent.pid, parent.is_forbidden));
             next += 1;
         }
-        Self { all, first }
+        Self { all, first, subreaper, session, spared: Vec::new() }
+    }
+
+    /// Whether the subreaper has children, and all are spared.
+    pub(super) fn are_all_spared(&self) -> bool {
+        self.all.is_empty() && !self.spared.is_empty()
+    }
+
+    /// Leaves out the groups that have a spared member.
+    fn whole_groups(&self, mut groups: HashSet<Pid>) -> HashSet<Pid> {
+        self.spared.iter().filter_map(|it| it.group).for_each(|group| _ = groups.remove(&group));
+        groups
+    }
+
+    /// Moves the processes outside the command's process group out of this list, and returns them.
+    pub(super) fn take_outsiders(&mut self, shared_group: Option<RawPid>) -> HashSet<Pid> {
+        let group = shared_group.map_or(self.first, Pid::from_raw);
+        let is_inside = |it: &Descendant| it.group == group || Some(it.pid) == self.first;
+        let outsiders = self.all.iter().filter(|it| !is_inside(it)).map(|it| it.pid).collect();
+        self.all.retain(is_inside);
+        outsiders
+    }
+
+    /// Sends SIGTERM to each of `unsignalled` that has lost its parent, which might have passed it on.
+    pub(super) fn terminate_orphans(&self, unsignalled: &mut HashSet<Pid>) {
+        unsignalled.retain(|pid| self.contains(*pid));
+        for orphan in self.all.iter().filter(|process| process.parent == self.subreaper) {
+            if unsignalled.remove(&orphan.pid) {
+                Target::Process(orphan.pid).signal(Signal::TERM);
+                // It passes the signal on to its whole group, which can outlive it.
+                if orphan.name == "timeout" {
+                    let members = self.all.iter().filter(|it| it.group == Some(orphan.pid));
+                    members.for_each(|process| _ = unsignalled.remove(&process.pid));
+                }
+            }
+        }
     }
 
     pub(super) fn contains(&self, pid: Pid) -> bool {
@@ -81,7 +129,7 @@ impl Descendants {
     ///
     /// Other groups do not get it as a whole, because that cuts more clean-ups under `timeout` short.
     pub(super) fn signal(&self, signal: Signal) {
-        let mut targets = targets(&self.all, &HashSet::from_iter(self.first));
+        let mut targets = targets(&self.all, &self.whole_groups(HashSet::from_iter(self.first)));
         targets.sort_by_key(|target| matches!(target, Target::Process(_)));
         targets.into_iter().for_each(|target| target.signal(signal));
     }
@@ -112,6 +160,7 @@ impl Descendants {
     fn kill(&self) {
         let mut groups = self.pids();
         groups.extend(self.first);
+        let groups = self.whole_groups(groups);
         let running = targets(self.all.iter().filter(|it| it.is_parent_forbidden), &groups);
         for target in running.into_iter().chain(targets(&self.all, &groups).into_iter().rev()) {
             target.signal(Signal::KILL);
@@ -120,6 +169,11 @@ impl Descendants {
 
     fn pids(&self) -> HashSet<Pid> {
         self.all.iter().map(|process| process.pid).collect()
+    }
+
+    /// Names the processes, if there are any.
+    pub(super) fn names(&self) -> Option<String> {
+        names(self.all.iter())
     }
 
     /// Names the processes that this user may signal, if there are any.
@@ -144,18 +198,20 @@ impl Descendants {
 impl Descendant {
     fn shown(process: Process) -> Option<Self> {
         let group = Pid::from_raw(process.group.max(0));
-        Some(Self::new(Pid::from_raw(process.pid)?, group, process.name))
+        Some(Self::new(Pid::from_raw(process.pid)?, group, process.session?, process.name))
     }
 
-    fn hidden(pid: Pid, shared_group: Option<RawPid>) -> Self {
+    fn hidden(pid: Pid, shared_group: Option<RawPid>, own_session: RawPid) -> Self {
         // In a pid namespace, zkctl's group can be 0, which rustix's `getpgid` does not expect.
         let group = if shared_group == Some(0) { None } else { getpgid(Some(pid)).ok() };
-        Self::new(pid, group, "a hidden process".into())
+        let session = if own_session == 0 { None } else { getsid(Some(pid)).ok() };
+        let session = session.map_or(own_session, Pid::as_raw_pid);
+        Self::new(pid, group, session, "a hidden process".into())
     }
 
-    fn new(pid: Pid, group: Option<Pid>, name: String) -> Self {
+    fn new(pid: Pid, group: Option<Pid>, session: RawPid, name: String) -> Self {
         let is_forbidden = test_kill_process(pid) == Err(Errno::PERM);
-        Self { pid, group, name, is_forbidden, is_parent_forbidden: false }
+        Self { pid, parent: pid, session, group, name, is_forbidden, is_parent_forbidden: false }
     }
 }
 
@@ -204,7 +260,7 @@ pub(super) fn kill_all(mut list: impl FnMut() -> Option<Descendants>) -> Option<
     let deadline = Instant::now() + EXIT_TIMEOUT;
     let mut is_last_round = false;
     loop {
-        let all = list()?;
+        let all = list().filter(|all| !all.are_all_spared())?;
         if all.are_all_forbidden() || is_last_round {
             // Their groups may have members that /proc hides.
             all.kill();

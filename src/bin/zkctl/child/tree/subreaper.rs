@@ -1,7 +1,7 @@
 //! The helper process that is the command's parent, and inherits each orphan below it.
 //!
 //! It exits when it has no child. If zkctl ends before that, or is stopped beyond its
-//! [deadline](crate::child::deadline), the subreaper kills all its descendants.
+//! [deadline](crate::child::deadline), the subreaper kills or pauses the command's work.
 //!
 //! Its stdout is a socket to zkctl, because only the three standard streams can be passed to a child
 //! without unsafe code. Over that socket, it gets the real stdout for the command and the socket for
@@ -16,6 +16,8 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{self, Command, ExitCode};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread;
 
 use crossbeam_channel::bounded;
@@ -25,17 +27,25 @@ use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
-use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process, setsid, wait};
+use rustix::process::{
+    Pid, RawPid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, getppid, kill_process, setsid,
+    wait, waitid,
+};
 
+use super::daemons;
 use super::descendants::{self, Descendants};
 use crate::child::deadline::{Event, Events};
-use crate::child::messages::{Message, Reader, Report, Writer};
-use crate::child::programs;
+use crate::child::members::ProcessSet;
+use crate::child::messages::{Action, FirstEnd, Message, Reader, Report, Spared, Writer};
+use crate::child::{process_table, programs};
 use crate::failure::Failure;
 use crate::signals::Signals;
 
 /// The first argument that selects this helper program.
 const PROGRAM: &str = "__subreaper";
+
+/// Whether the first process has exited without a signal.
+static HAS_EXITED: AtomicBool = AtomicBool::new(false);
 
 /// Returns the program of a subreaper that reads zkctl's messages from `input`, and its reports. If
 /// the command is to have its own process group, start the subreaper in a group of its own too.
@@ -96,10 +106,12 @@ fn pass_signals_to_zkctl() -> Result<(), Failure> {
 
 fn run() -> io::Result<()> {
     let reports = Writer::new(io::stdout().as_fd().try_clone_to_owned()?);
+    let has_failed_to_start = Arc::default();
+    signal_hook::flag::register(programs::NOT_STARTED.as_raw(), Arc::clone(&has_failed_to_start))?;
     match start_command() {
         Ok(first) => {
             reports.send(&Report::Started { pid: first.as_raw_pid() });
-            reap_children(first, &reports)?;
+            reap_children(first, &reports, &has_failed_to_start)?;
         }
         // zkctl prints the error, because only it knows the line of a batch.
         Err(error) => reports.send(&Report::NotStarted { error: error.to_string() }),
@@ -111,11 +123,13 @@ fn run() -> io::Result<()> {
 fn start_command() -> io::Result<Pid> {
     let [stdout, input] = receive_descriptors(io::stdout())?;
     let mut events = Events::new(input);
-    let (command, shared_group) = loop {
+    let mut spared = None;
+    let (command, shared_group, mark) = loop {
         match events.next() {
-            Some(Event::Received(Message::Run { command, shared_group })) => {
-                break (command, shared_group);
+            Some(Event::Received(Message::Run { command, shared_group, mark })) => {
+                break (command, shared_group, mark);
             }
+            Some(Event::Received(Message::Spare(chosen))) => spared = Some(chosen),
             Some(Event::Received(_)) => {}
             Some(Event::Missed(_)) | None => return Err(io::Error::other("zkctl was stopped")),
         }
@@ -123,18 +137,13 @@ fn start_command() -> io::Result<Pid> {
     let mut tied = programs::tied(&command)?;
     tied.stdout(stdout);
     become_subreaper()?;
+    let session = process_table::own_session();
     let (start_sender, started) = bounded(1);
     // The thread comes first, so that nothing can fail once the command runs.
     thread::Builder::new().spawn(move || {
         let Ok(first) = started.recv() else { return };
-        let list = || Some(Descendants::of(getpid(), Some(first), shared_group));
-        // It stays after a missed deadline, so that zkctl can name what could not be killed.
-        for event in events {
-            if matches!(event, Event::Missed(_)) {
-                descendants::kill_all(list);
-            }
-        }
-        descendants::kill_all(list);
+        let list = || Descendants::of(getpid(), Some(first), shared_group, session);
+        guard(events, spared, list, || members(&mark, first, shared_group));
         process::exit(128 + Signal::KILL.as_raw());
     })?;
 
@@ -152,15 +161,63 @@ fn start_command() -> io::Result<Pid> {
     Ok(first)
 }
 
+/// Acts at each missed deadline, and kills the command's work when zkctl has ended.
+fn guard(
+    events: Events,
+    mut spared: Option<Spared>,
+    list: impl Fn() -> Descendants,
+    members: impl Fn() -> ProcessSet,
+) {
+    let daemons = || daemons::find(&list(), HAS_EXITED.load(SeqCst));
+    let work = |spared: &Spared| daemons::leave_out(list(), spared);
+    let kill = |spared: &Spared| descendants::kill_all(|| Some(work(spared)));
+    let mut paused: Option<ProcessSet> = None;
+    for event in events {
+        match event {
+            Event::Received(Message::Spare(chosen)) => spared = Some(chosen),
+            Event::Received(Message::Deadline(deadline)) if deadline.is_held => {
+                // zkctl does not know of this pause, and may have sent its own SIGCONT before it.
+                if let Some(mut members) = paused.take() {
+                    members.signal(Signal::CONT);
+                }
+            }
+            Event::Received(_) => {}
+            // It stays after that, so that zkctl can name what could not be killed.
+            Event::Missed(deadline) if deadline.action == Action::Kill => {
+                kill(spared.get_or_insert_with(daemons));
+            }
+            Event::Missed(_) if work(&daemons()).are_all_spared() => {}
+            Event::Missed(_) => paused.insert(members()).signal(Signal::STOP),
+        }
+    }
+    kill(spared.get_or_insert_with(daemons));
+}
+
+/// The processes that a pause stops.
+pub(super) fn members(mark: &str, first: Pid, shared_group: Option<RawPid>) -> ProcessSet {
+    let first = first.as_raw_pid();
+    ProcessSet::new(mark, Some((first, shared_group.unwrap_or(first))))
+}
+
 /// Returns when no child is left.
-fn reap_children(first: Pid, reports: &Writer<Report>) -> io::Result<()> {
+fn reap_children(
+    first: Pid,
+    reports: &Writer<Report>,
+    has_failed_to_start: &AtomicBool,
+) -> io::Result<()> {
     let mut awaited = Some(first);
     loop {
         match wait(WaitOptions::UNTRACED) {
             Ok(Some((pid, status))) if Some(pid) == awaited => match status.stopping_signal() {
                 Some(signal) => reports.send(&Report::Stopped { signal }),
                 None => {
-                    reports.send(&Report::Ended { wait_status: status.as_raw() });
+                    HAS_EXITED.store(status.exited(), SeqCst);
+                    let any = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+                    reports.send(&Report::Ended(FirstEnd {
+                        wait_status: status.as_raw(),
+                        has_started: !has_failed_to_start.load(SeqCst),
+                        was_last: matches!(waitid(WaitId::All, any), Err(Errno::CHILD)),
+                    }));
                     awaited = None;
                 }
             },

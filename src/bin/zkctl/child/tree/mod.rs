@@ -1,4 +1,4 @@
-//! `--kill-all`: a command of which no descendant outlives the lock.
+//! A command on Linux. No descendant outlives the lock, except daemons without `--kill-all`.
 //!
 //! ```text
 //! zkctl ── subreaper ─┬─ the command's first process ── its children
@@ -7,10 +7,13 @@
 //!
 //! No process can leave the tree below the [`subreaper`], which exits when that tree is empty. So
 //! zkctl signals the subreaper's [`descendants`], and only its exit proves that none is left.
+//! [`daemons`] decides which of them are the command's work.
 
+mod daemons;
 mod descendants;
 pub(super) mod subreaper;
 
+use std::collections::HashSet;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus};
 use std::time::{Duration, Instant};
@@ -22,12 +25,12 @@ use rustix::process::{Pid, RawPid, Signal, kill_process, test_kill_process};
 use super::background::BackgroundGroup;
 use super::job::{Job, JobSetup, POLL_INTERVAL};
 use super::members::ProcessSet;
-use super::messages::{Message, Reader, Report, Writer};
+use super::messages::{FirstEnd, Message, Reader, Report, Spared, Writer};
 use super::process_table;
 use crate::escape::Stderr;
 use descendants::{Descendants, EXIT_TIMEOUT};
 
-/// Fails with the cause if `--kill-all` cannot work on this system.
+/// Fails with the cause if this system cannot have such a tree.
 pub(super) fn check_system() -> Result<(), String> {
     if process_table::ps().is_some() {
         return Err("it needs Linux".into());
@@ -40,19 +43,26 @@ pub(super) fn check_system() -> Result<(), String> {
     subreaper::check_support().map_err(|error| format!("it needs a child subreaper: {error}"))
 }
 
-pub(super) struct KillAllJob {
+pub(super) struct TreeJob {
     subreaper: Child,
     /// The subreaper kills all its descendants when this closes.
-    _input: Writer<Message>,
+    input: Writer<Message>,
     /// `None` if the subreaper has ended before it could start the command.
     first: Option<Pid>,
     /// Is disconnected once the first process or the subreaper has ended.
     first_ended: Receiver<()>,
-    /// Gets the status of the first process, unless the subreaper ends before it.
-    reported_status: Receiver<ExitStatus>,
-    first_status: Option<ExitStatus>,
+    /// Gets the end of the first process, unless the subreaper ends before it.
+    reported_end: Receiver<FirstEnd>,
+    first_end: Option<FirstEnd>,
     mark: String,
     shared_group: Option<RawPid>,
+    session: RawPid,
+    kills_all: bool,
+    /// Is chosen at the first signal to all processes, or at the start with `--kill-all`.
+    spared: Option<Spared>,
+    /// The processes that get SIGTERM when they have lost their parent.
+    unsignalled: HashSet<Pid>,
+    paused: Option<ProcessSet>,
     /// A descendant that zkctl may signal. While it exists, there is no need to read /proc.
     known_descendant: Option<Pid>,
     has_signalled: bool,
@@ -60,18 +70,20 @@ pub(super) struct KillAllJob {
     notes: Vec<String>,
 }
 
-impl KillAllJob {
+impl TreeJob {
     /// Starts a subreaper with `spawn`, and waits until it has started the command.
     pub(super) fn start(
         setup: JobSetup<'_>,
         spawn: impl FnOnce(Command) -> io::Result<Child>,
     ) -> io::Result<Self> {
-        let JobSetup { command, mark, shared_group, background, helper_input } = setup;
+        let JobSetup { command, mark, shared_group, background, helper_input, kills_all } = setup;
         let (program, mut reports) = subreaper::prepare(helper_input.helper_end)?;
         let input = helper_input.writer.clone();
-        let run = Message::Run { command: command.to_vec(), shared_group };
+        let run = Message::Run { command: command.to_vec(), shared_group, mark: mark.into() };
+        let spared = kills_all.then(Spared::default);
+        spared.iter().for_each(|nothing| input.send(&Message::Spare(nothing.clone())));
         let (start_sender, started) = bounded(1);
-        let (status_sender, reported_status) = bounded(1);
+        let (report_sender, reported_end) = bounded(1);
         let (end_sender, first_ended) = bounded(0);
         // The thread comes first, so that nothing can fail once the command runs.
         thread::Builder::new().spawn(move || {
@@ -81,20 +93,25 @@ impl KillAllJob {
             let start = receive_start(&mut reports);
             let Ok(Some(first)) = start else { return drop(start_sender.send(start)) };
             let _ = start_sender.send(start);
-            if let Some(status) = receive_end(&mut reports, first, background.as_deref()) {
-                let _ = status_sender.send(status);
+            if let Some(end) = receive_end(&mut reports, first, background.as_deref()) {
+                let _ = report_sender.send(end);
             }
             drop(end_sender);
         })?;
         let mut job = Self {
             subreaper: spawn(program)?,
-            _input: helper_input.writer,
+            input: helper_input.writer,
             first: None,
             first_ended,
-            reported_status,
-            first_status: None,
+            reported_end,
+            first_end: None,
             mark: mark.into(),
             shared_group,
+            session: process_table::own_session(),
+            kills_all,
+            spared,
+            unsignalled: HashSet::new(),
+            paused: None,
             known_descendant: None,
             has_signalled: false,
             notes: Vec::new(),
@@ -112,16 +129,50 @@ impl KillAllJob {
         self.subreaper.try_wait().ok().flatten()
     }
 
-    /// Returns `None` once the subreaper has ended, because its pid may be reused.
+    fn first_status(&self) -> Option<ExitStatus> {
+        self.first_end.map(|end| ExitStatus::from_raw(end.wait_status))
+    }
+
+    /// Whether the first process is known to have exited without a signal.
+    fn has_first_exited(&self) -> bool {
+        self.first_status().is_some_and(|status| status.code().is_some())
+    }
+
+    /// Whether the subreaper has ended, or has no child and is about to end.
+    fn is_empty(&mut self) -> bool {
+        self.first_end.is_some_and(|end| end.was_last) || self.subreaper_status().is_some()
+    }
+
+    /// Returns `None` once the tree is empty, because the subreaper's pid may then be reused.
     fn descendants(&mut self) -> Option<Descendants> {
-        match self.subreaper_status() {
-            None => Some(Descendants::of(
-                Pid::from_child(&self.subreaper),
-                self.first,
-                self.shared_group,
-            )),
-            Some(_) => None,
+        let subreaper = Pid::from_child(&self.subreaper);
+        if self.is_empty() {
+            return None;
         }
+        Some(Descendants::of(subreaper, self.first, self.shared_group, self.session))
+    }
+
+    /// Returns the descendants without the daemons, and the daemons.
+    fn split(&mut self) -> Option<(Descendants, Spared)> {
+        let all = self.descendants()?;
+        let spared = self.spared.clone().unwrap_or_else(|| {
+            if self.first_end.is_none() && self.first.is_some_and(|it| !all.contains(it)) {
+                self.first_end = self.reported_end.recv_timeout(REPORT_TIMEOUT).ok();
+            }
+            daemons::find(&all, self.has_first_exited())
+        });
+        Some((daemons::leave_out(all, &spared), spared))
+    }
+
+    /// Returns the processes that must end. The first call decides which are daemons.
+    fn work_to_end(&mut self) -> Option<Descendants> {
+        let (work, spared) = self.split()?;
+        if self.spared.replace(spared.clone()).is_none() {
+            // In a thread of its own, because a stopped subreaper can block the write.
+            let input = self.input.clone();
+            let _ = thread::Builder::new().spawn(move || input.send(&Message::Spare(spared)));
+        }
+        Some(work)
     }
 
     /// Kills what can be found without the subreaper: the processes that have kept the command's
@@ -138,13 +189,13 @@ impl KillAllJob {
 
     /// Kills all descendants, and returns a line about those that are left.
     fn kill_descendants(&mut self) -> Option<String> {
-        let left = descendants::kill_all(|| self.descendants());
+        let left = descendants::kill_all(|| self.work_to_end());
         let is_subreaper_killed = self.subreaper_status().is_some_and(|it| it.signal().is_some());
         if let Some(first) = self.first.filter(|_| is_subreaper_killed) {
             self.kill_without_subreaper(first);
             return Some(SUBREAPER_KILLED.into());
         }
-        Some(format!("--kill-all could not end {}", left?.describe_survivors()))
+        Some(format!("could not end {}", left?.describe_survivors()))
     }
 
     fn print_notes(&mut self) {
@@ -154,23 +205,35 @@ impl KillAllJob {
     }
 }
 
-impl Job for KillAllJob {
+impl Job for TreeJob {
     fn first_ended(&self) -> Receiver<()> {
         self.first_ended.clone()
     }
 
     fn wait_for_first(&mut self) -> io::Result<ExitStatus> {
-        if let Some(status) = self.first_status {
-            return Ok(status);
-        }
+        self.first_end = self.first_end.or_else(|| self.reported_end.recv().ok());
         // Linux kills the first process with the subreaper.
-        let status = self.reported_status.recv().or_else(|_| self.subreaper.wait())?;
-        Ok(*self.first_status.insert(status))
+        self.first_status().map_or_else(|| self.subreaper.wait(), Ok)
+    }
+
+    fn has_started(&mut self) -> bool {
+        self.first_end.is_none_or(|end| end.has_started)
     }
 
     fn has_exited(&mut self) -> bool {
-        self.subreaper_status().is_some_and(|status| status.success())
-            && self.wait_for_first().is_ok_and(|status| status.code().is_some())
+        let is_over = self.first_end.is_some_and(|end| end.was_last)
+            || self.subreaper_status().is_some_and(|status| status.success())
+            || self.split().is_some_and(|(work, _)| work.are_all_spared());
+        is_over && self.wait_for_first().is_ok_and(|status| status.code().is_some())
+    }
+
+    fn left_work(&mut self) -> Option<String> {
+        if self.kills_all {
+            return self.is_running().then(String::new);
+        }
+        // One list can miss a process that forks and exits while /proc is read.
+        let mut look = || self.split().map(|(work, _)| work).filter(|it| !it.are_all_spared());
+        Some(look().or_else(look)?.names().unwrap_or_default())
     }
 
     fn signal_first(&mut self, signal: Signal) {
@@ -182,26 +245,48 @@ impl Job for KillAllJob {
     }
 
     fn signal(&mut self, signal: Signal) {
-        let Some(all) = self.descendants() else { return };
-        let has_exited = self.first_status.is_some_and(|status| status.code().is_some());
+        // A pause never leaves the group: sudo would hang, and a shell could skip a step.
+        if let (Signal::STOP | Signal::CONT, Some(first)) = (signal, self.first) {
+            let members = || subreaper::members(&self.mark, first, self.shared_group);
+            self.paused.get_or_insert_with(members).signal(signal);
+            if signal == Signal::STOP || !self.has_signalled {
+                return;
+            }
+        }
+        let Some(mut all) = self.work_to_end() else { return };
+        let has_exited = self.has_first_exited();
         if let Some(names) = all.names_to_signal().filter(|_| has_exited && !self.has_signalled) {
-            self.notes.push(format!("the command has exited, so --kill-all has signalled {names}"));
+            self.notes.push(format!("the command has exited, so zkctl has signalled {names}"));
         }
         self.has_signalled = true;
+        // Otherwise all get the signal at once, so that a script need not wait for its step.
+        let is_by_group = !self.kills_all && self.shared_group.is_none();
+        if is_by_group && signal != Signal::CONT {
+            self.unsignalled = all.take_outsiders(self.shared_group);
+        }
         all.signal(signal);
     }
 
     /// Leaves out the processes that zkctl may not signal.
     fn is_running(&mut self) -> bool {
-        if self.subreaper_status().is_some() {
+        if self.is_empty() {
             return false;
         }
-        if self.known_descendant.is_some_and(|pid| test_kill_process(pid).is_ok()) {
+        // After SIGHUP, which only the first process gets.
+        let was_killed = self.first_status().is_some_and(|status| status.signal().is_some());
+        if was_killed && self.spared.is_none() {
+            let shared_group = self.shared_group;
+            let outsiders = self.work_to_end().map(|mut all| all.take_outsiders(shared_group));
+            self.unsignalled = outsiders.unwrap_or_default();
+        }
+        let is_known = self.known_descendant.is_some_and(|pid| test_kill_process(pid).is_ok());
+        if is_known && self.unsignalled.is_empty() {
             return true;
         }
-        let Some(all) = self.descendants() else { return false };
+        let Some(all) = self.work_to_end() else { return false };
+        all.terminate_orphans(&mut self.unsignalled);
         self.known_descendant = all.any_to_signal();
-        !all.are_all_forbidden()
+        !all.are_all_forbidden() && !all.are_all_spared()
     }
 
     fn kill(&mut self) {
@@ -219,7 +304,7 @@ impl Job for KillAllJob {
     }
 
     fn close(&mut self) {
-        // The subreaper is still there only if zkctl could not end a descendant.
+        // The subreaper is still there if daemons are left, or processes that zkctl could not end.
         let _ = self.subreaper.kill();
         let _ = self.subreaper.wait();
         self.print_notes();
@@ -240,18 +325,21 @@ fn receive_end(
     reports: &mut Reader<Report>,
     first: Pid,
     background: Option<&BackgroundGroup>,
-) -> Option<ExitStatus> {
+) -> Option<FirstEnd> {
     loop {
         match (reports.receive()?, background) {
-            (Report::Ended { wait_status }, _) => return Some(ExitStatus::from_raw(wait_status)),
+            (Report::Ended(end), _) => return Some(end),
             (Report::Stopped { signal }, Some(background)) => background.on_stop(first, signal),
             _ => {}
         }
     }
 }
 
-const SUBREAPER_KILLED: &str = "the helper process of --kill-all was killed, so zkctl has killed \
-                                the command, but may have missed some of its processes";
+const SUBREAPER_KILLED: &str = "the helper process was killed, so zkctl has killed the command, \
+                                but may have missed some of its processes";
+
+/// How long the subreaper may take to report the end of the first process.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long the subreaper may take to start the command.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
