@@ -70,6 +70,7 @@ impl Fixture {
             options,
             hosts: HostList::new(Vec::new(), false, fastrand::Rng::with_seed(1)),
             has_default_timeout: false,
+            connect_timeout: Duration::MAX,
             renews_session: true,
             merge_reads: false,
             sync_heartbeats: true,
