@@ -144,7 +144,7 @@ impl Follower {
                     }
                 }
             }
-            sync.log_skipped();
+            sync.report_skipped();
             self.state = FollowState::Draining;
             // A busy tree never waits, so it has to yield to the other tasks here.
             turn.count_step()?;

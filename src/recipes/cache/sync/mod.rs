@@ -301,9 +301,13 @@ impl TreeSync {
         Ok(())
     }
 
-    /// Logs whether nodes are left out. Call this when all planned reads are done.
-    fn log_skipped(&self) {
-        match self.unreadable.borrow().first() {
+    /// Publishes and logs which nodes are left out. Call this when all planned reads are done.
+    fn report_skipped(&self) {
+        let unreadable = self.unreadable.borrow();
+        if !self.tree.lock().unreadable_paths.iter().eq(unreadable.paths()) {
+            self.tree.change(|tree| tree.unreadable_paths = unreadable.paths().cloned().collect());
+        }
+        match unreadable.paths().next() {
             Some(path) => {
                 let path = path::escaped(path);
                 self.problem_log

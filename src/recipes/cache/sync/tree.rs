@@ -62,6 +62,8 @@ pub(crate) trait RemovalObserver: std::fmt::Debug + Send + Sync {
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) nodes: NodeStore,
+    /// The nodes that were left out as unreadable when all planned reads were last done.
+    pub(crate) unreadable_paths: Vec<Arc<str>>,
     /// About how many bytes a comparison of all nodes with the server receives.
     pub(super) comparison_bytes: u64,
     /// How many times a node was stored or removed.

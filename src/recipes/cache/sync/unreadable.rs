@@ -38,8 +38,8 @@ impl UnreadableNodes {
         !self.paths.is_empty() && self.paths.remove(path)
     }
 
-    pub(super) fn first(&self) -> Option<&Arc<str>> {
-        self.paths.first()
+    pub(super) fn paths(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.paths.iter()
     }
 
     /// Whether an ancestor of `path` is unreadable.
