@@ -9,6 +9,7 @@ use crate::contender::identifier;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::keep_alive;
+use crate::layouts::check_party;
 use crate::outage::OutageArgs;
 use crate::output::Hex;
 
@@ -117,6 +118,9 @@ impl PartyArgs {
             Style::Curator => GroupMember::new(client, &path, "any")?.members(),
             Style::KazooShallow => {
                 let mut names = ShallowParty::new(client, &path, "any")?.members()?;
+                if names.is_empty() {
+                    check_party(client, &path, "kazoo-shallow")?;
+                }
                 names.sort_unstable();
                 for name in names {
                     let text = name.clone();
@@ -125,6 +129,9 @@ impl PartyArgs {
                 return Ok(());
             }
         }?;
+        if members.is_empty() && matches!(self.style, Style::Kazoo) {
+            check_party(client, &path, "kazoo")?;
+        }
         members.sort_unstable_by(|a, b| a.identifier.cmp(&b.identifier));
         for member in members {
             let name = member.identifier_text();

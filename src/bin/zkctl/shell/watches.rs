@@ -45,6 +45,7 @@ impl Watches {
                 let _ = printed.and_then(|()| output.flush());
             }
         };
+        context.has_watches.set(true);
         Ok(context.client()?.add_watch_with(&context.path(path), mode, print)?)
     }
 

@@ -7,8 +7,8 @@ use std::cell::OnceCell;
 
 use zookeeper_blocking::{Acl, Code, Error, Permissions};
 
-use super::retry::repeated;
 use super::servers::Ensemble;
+use crate::retry::repeated;
 
 pub(super) struct Access {
     ensemble: Ensemble,

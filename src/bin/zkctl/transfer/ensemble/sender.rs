@@ -8,10 +8,11 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use zookeeper_blocking::{Client, Code, Error, TransactionOp, op};
 
 use super::counters::{self, CounterGap, CounterReport};
-use super::retry::{MAX_TRIES, NodeAcl, is_lost, set_acls};
 use super::servers::Ensemble;
+use super::set_acls::{NodeAcl, set_acls};
 use super::widened::WidenedNodes;
 use crate::failure::Failure;
+use crate::retry::{MAX_TRIES, is_lost};
 use crate::transfer::record::is_below;
 
 pub(super) struct BatchSender {

@@ -13,8 +13,8 @@ use parking_lot::{Mutex, MutexGuard};
 use zookeeper_blocking::{Acl, Client, Code, Error};
 
 use super::access::is_sealed;
-use super::retry::{NodeAcl, set_acls};
 use super::servers::Ensemble;
+use super::set_acls::{NodeAcl, set_acls};
 use crate::acl::AclList;
 use crate::failure::Failure;
 

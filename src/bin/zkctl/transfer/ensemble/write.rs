@@ -7,13 +7,13 @@ use zookeeper_blocking::{Acl, Client, Permissions, op, path};
 
 use super::access::{Access, is_sealed};
 use super::counters::{CounterGap, CounterReport};
-use super::retry::repeated;
 use super::sender::{BatchSender, interrupted};
 use super::servers::Ensemble;
 use super::widened::WidenedNodes;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::counted;
+use crate::retry::repeated;
 use crate::signals::CleanUp;
 use crate::transfer::record::{Record, is_below, place};
 use crate::transfer::side::{Ending, Writer};

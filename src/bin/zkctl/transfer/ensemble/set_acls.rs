@@ -1,25 +1,11 @@
-//! When the writes of a copy are sent again.
+//! Sets the ACLs of a copy, also through lost connections.
 
 use zookeeper_blocking::{Acl, Client, Code, Error, op};
 
+use crate::retry::{MAX_TRIES, is_lost, repeated};
+
 /// A path, and an ACL for it.
 pub(super) type NodeAcl = (String, Vec<Acl>);
-
-/// Whether the request or its answer was lost.
-pub(super) fn is_lost(error: &Error) -> bool {
-    error.is_transient() || matches!(error, Error::SessionExpired { .. })
-}
-
-/// Repeats a step whose answer was lost. It must have the same effect if it is performed twice.
-pub(super) fn repeated<T>(mut step: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
-    for _ in 1..MAX_TRIES {
-        match step() {
-            Err(error) if is_lost(&error) => {}
-            result => return result,
-        }
-    }
-    step()
-}
 
 /// Sets ACLs, and returns each node with its result, in any order.
 ///
@@ -67,6 +53,3 @@ fn has_acl(client: &Client, (path, acl): &NodeAcl) -> bool {
 fn is_no_auth(error: &Error) -> bool {
     error.code() == Some(Code::NoAuth)
 }
-
-/// Each try waits for a connection, up to the timeout.
-pub(super) const MAX_TRIES: u32 = 5;

@@ -1,0 +1,22 @@
+//! When a request whose reply was lost is sent again.
+
+use zookeeper_blocking::Error;
+
+/// Whether the request or its answer was lost.
+pub(crate) fn is_lost(error: &Error) -> bool {
+    error.is_transient() || matches!(error, Error::SessionExpired { .. })
+}
+
+/// Repeats a step whose answer was lost. It must have the same effect if it is performed twice.
+pub(crate) fn repeated<T>(mut step: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 1..MAX_TRIES {
+        match step() {
+            Err(error) if is_lost(&error) => {}
+            result => return result,
+        }
+    }
+    step()
+}
+
+/// Each try waits for a connection, up to the timeout.
+pub(crate) const MAX_TRIES: u32 = 5;
