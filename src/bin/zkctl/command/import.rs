@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::mistakes::note_prefix;
 use crate::transfer::{
-    CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, copy,
+    CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, SourceArgs, copy,
 };
 
 /// Create the nodes of an export
@@ -12,8 +12,8 @@ use crate::transfer::{
 /// The format of the whole file is checked before the first write; a long pipe is kept in $TMPDIR
 /// for that. Nodes that are there already and equal are passed over, so an import that was
 /// interrupted continues when it is started again, with credentials that may read them. An
-/// incomplete export is imported as far as it goes, with a warning and the exit code 0; if its last
-/// line is cut off, delete that line first. For ACLs and sequence counters, see `zkctl cp --help`.
+/// export that is cut off is imported as far as it goes, and then fails; if its last line is not
+/// whole, delete that line first. For ACLs and sequence counters, see `zkctl cp --help`.
 /// import deletes nothing; `zkctl mirror @FILE PATH` does. For a directory, use `zkctl cp -r
 /// @DIRECTORY PATH`.
 ///
@@ -25,11 +25,11 @@ use crate::transfer::{
 /// ttl_ms. Other fields are ignored, unless they look like a misspelt one of these. Lines may be
 /// added to an export. To join exports, put a line for their common parent first.
 ///
-/// Where a line has no data or no acl, a new node gets no data and an open ACL, as do parents that
-/// have no line. An existing node keeps its data and ACL, and a warning names it; -f --exact
-/// changes it. In an export with has_acls, a line without acl always means an open ACL.
-/// "data":null erases the data. An acl that is "" or null gives a warning: a new node is open, and
-/// an existing node keeps its ACL.
+/// Where a line has no data or no acl, an existing node keeps them, and a warning names it; -f --exact
+/// changes it. "data":null erases the data. A new node without acl gets its parent's ACL, unless it is
+/// the root, or its parent's line has an acl: then it is open. An acl that is "" or null counts as
+/// none. In an export with has_acls, a line without acl is an open node, unless a line above it has
+/// inherit_acl.
 ///
 /// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
 /// compressed with gzip. A line may have 128 MiB and 2,000,000 JSON values, a path 10,000 names,
@@ -49,11 +49,8 @@ pub(crate) struct Import {
     #[arg(short, long)]
     force: bool,
 
-    /// Let a line without data erase the node's data, and a line without acl or with an empty one
-    /// open the node to everyone. Also accept an ACL that looks like a mistake. Use it to restore a
-    /// backup without has_acls, but never one that was made with --no-acl: that opens every node
-    #[arg(long)]
-    exact: bool,
+    #[command(flatten)]
+    source: SourceArgs,
 
     #[command(flatten)]
     selection: SelectionArgs,
@@ -72,10 +69,12 @@ impl Import {
             recursive: true,
             on_conflict: if self.force { OnConflict::Overwrite } else { OnConflict::Fail },
             on_surplus: OnSurplus::Keep,
+            allows_incomplete: self.source.allow_incomplete,
+            takes_snapshot: true,
             args: self.args,
         };
         let checks_acls = !self.selection.no_acl;
-        let purpose = if self.exact { Purpose::Exact } else { Purpose::Copy { checks_acls } };
+        let purpose = self.source.purpose(Purpose::Copy { checks_acls });
         let source = match Location::File(self.file).source(context, purpose) {
             Err(Failure::Io { what, error }) if what.starts_with('@') => {
                 return Err(Failure::io(

@@ -2,6 +2,7 @@ use clap::Args;
 use zookeeper_blocking::{Client, Code, Version, op};
 
 use crate::context::Context;
+use crate::existence::catch_up;
 use crate::failure::Failure;
 use crate::output::{Node, counted};
 use crate::progress::Progress;
@@ -104,6 +105,9 @@ impl Rm {
         }
         if !self.recursive {
             return Ok(client.call(self.operation(path.to_owned()))?);
+        }
+        if !self.yes {
+            catch_up(client)?;
         }
         let descendants = count_below(client, path)?;
         let full_path = format!("{}{path}", client.chroot());

@@ -32,7 +32,7 @@ pub(crate) fn diff(
     for step in Plan::new(context, first, second, &selection, Goal::Mirror)? {
         let mut step = step?;
         if let Step::Update(update) = &mut step {
-            if selection.scope.acl && first.omits_open_acls() {
+            if selection.scope.acl && first.is_directory() {
                 unstated.compare(update);
             }
         }

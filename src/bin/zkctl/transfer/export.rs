@@ -1,9 +1,16 @@
 //! Prints the plan of a copy to an empty target as the lines of an export.
 
+use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
+
+use zookeeper_blocking::Acl;
+
 use super::export_file::{Line, MAX_DATA};
 use super::plan::Plan;
+use super::privacy::{has_hash, hides_data, restrict};
 use super::pruning::Pruning;
-use super::record::{Record, place};
+use super::record::{Record, is_below, place};
 use super::report::SkipReport;
 use super::selection::{Selection, SelectionArgs};
 use super::side::{EmptySide, Entries, Scope, Side};
@@ -22,13 +29,34 @@ pub(crate) fn export(
     let root = source.root();
     let target = NewExport { root };
     let selection = Selection::new(selection, true, source, &target)?;
+    source.catch_up()?;
+    source.take_snapshot(context, selection.scope, &selection.pruning())?;
     let progress = Progress::beside_records(context, format!("exporting {root}"));
-    let print = |record: &Record, count: Option<u64>| {
+    // The ancestors that are not open, the innermost last.
+    let mut protected: Vec<String> = Vec::new();
+    let mut is_restricted = false;
+    let mut print = |record: &Record, count: Option<u64>| {
         let mut line = Line::new(root, record);
         if record.path.is_empty() {
             line.begin(selection.scope.acl, selection.arguments());
         }
-        line.count = count;
+        if let Some(count) = count {
+            line.end(count, source.doubts());
+        }
+        while protected.last().is_some_and(|above| !is_below(&record.path, above)) {
+            protected.pop();
+        }
+        let parent = record.path.rsplit_once('/').map(|(parent, _)| parent);
+        if record.acl != [Acl::open()] {
+            line.inherit_acl = protected.is_empty();
+            protected.push(record.path.clone());
+        } else if parent.is_some() && parent == protected.last().map(String::as_str) {
+            line.state_open_acl();
+        }
+        if !is_restricted && (hides_data(&record.acl) || has_hash(&record.acl)) {
+            is_restricted = true;
+            restrict_stdout(context)?;
+        }
         progress.add(1);
         context.output.json(&line)
     };
@@ -58,7 +86,19 @@ pub(crate) fn export(
     read.and(printed)?;
     report.end(source, root)?;
     selection.note_unmatched(context)?;
+    source.doubts().note(context, root)?;
     source.note_losses(context)
+}
+
+/// Makes the file private to which the shell has redirected the output.
+fn restrict_stdout(context: &Context) -> Result<(), Failure> {
+    let stdout = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    match stdout.and_then(|file| restrict(&file)) {
+        Ok(()) => Ok(()),
+        Err(error) => context.note(format_args!(
+            "stdout: others can read the protected nodes in this file, since its mode cannot be changed: {error}"
+        )),
+    }
 }
 
 /// An empty target that holds only the nodes whose lines `import` can read.

@@ -165,10 +165,9 @@ impl Location {
         }
         match (from, to) {
             (Self::File(one) | Self::Directory(one), Self::Directory(other)) => {
-                let one = Directory::new(one).real_path()?;
-                let other = Directory::new(other).real_path()?;
+                let [one, other] = [one, other].map(|name| Directory::new(name));
                 let is_stdin = matches!(from, Self::File(name) if name == "-");
-                if !is_stdin && (one.starts_with(&other) || other.starts_with(&one)) {
+                if !is_stdin && (one.contains(&other)? || other.contains(&one)?) {
                     return Err(Failure::usage(OVERLAP));
                 }
             }
@@ -240,7 +239,12 @@ impl Location {
             Self::Here(path) | Self::Prefixed(path) | Self::Unclear(path) => {
                 let client = context.client()?.clone();
                 let ensemble = Ensemble { client, connection: context.connection.clone() };
-                return Ok(Subtree::new(ensemble, context.path(path), purpose));
+                let subtree = Subtree::new(ensemble, context.path(path), purpose);
+                // A login would stay in the session of the later lines.
+                if !(context.is_line && subtree.may_log_in()?) {
+                    return Ok(subtree);
+                }
+                (context.connection.clone(), subtree.root)
             }
             Self::Directory(name) => {
                 let why = "only cp, mirror and diff take a directory";
@@ -254,13 +258,13 @@ impl Location {
             Self::Servers(text) => {
                 check_no_credentials(text)?;
                 let (servers, path) = split_servers(text);
-                (context.connection.at(servers), path)
+                (context.connection.at(servers), path.to_owned())
             }
-            Self::Profile { name, path } => (context.connection.of_profile(name)?, path.as_str()),
+            Self::Profile { name, path } => (context.connection.of_profile(name)?, path.clone()),
         };
         let client = connection.builder(connection.servers())?.connect()?;
         context.signals.close_at_exit(&client);
-        Ok(Subtree::new(Ensemble { client, connection }, absolute_path("", path), purpose))
+        Ok(Subtree::new(Ensemble { client, connection }, absolute_path("", &path), purpose))
     }
 }
 

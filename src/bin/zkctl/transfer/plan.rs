@@ -7,8 +7,9 @@ use std::iter::Peekable;
 
 use zookeeper_blocking::Acl;
 
+use super::inheritance::Inheritance;
 use super::pruning::Pruning;
-use super::record::{Entry, Origin, Record, is_below, order, place, same_entries};
+use super::record::{Entry, GIT_PATH_END, Origin, Record, is_below, order, place, same_entries};
 use super::selection::{Filter, Presence, Selection};
 use super::side::{Entries, Scope, Side};
 use super::step::{Fields, Goal, Role, SkipReason, Step, Update};
@@ -22,12 +23,17 @@ pub(super) struct Plan<'a> {
     pruning: Pruning,
     scope: Scope,
     goal: Goal,
+    inheritance: Option<Inheritance>,
+    check_absence: Option<AbsenceCheck<'a>>,
     /// The surplus nodes above the current path, the innermost last.
     surplus: Vec<SurplusNode>,
     /// The last excluded subtree that is searched for outdated nodes.
     searched: Option<String>,
     ready: VecDeque<Step>,
 }
+
+/// Fails if the source does not prove that the node at a path is absent.
+pub(super) type AbsenceCheck<'a> = &'a dyn Fn(&str) -> Result<(), Failure>;
 
 struct Cursor<'a> {
     side: &'a dyn Side,
@@ -56,10 +62,16 @@ impl<'a> Plan<'a> {
             pruning,
             scope: selection.scope,
             goal,
+            inheritance: selection.inherits_acls.then(Inheritance::default),
+            check_absence: None,
             surplus: Vec::new(),
             searched: None,
             ready: VecDeque::new(),
         })
+    }
+
+    pub(super) fn deleting_only_after(self, check: Option<AbsenceCheck<'a>>) -> Self {
+        Self { check_absence: check, ..self }
     }
 
     /// Adds the steps for the next path. Returns false after the last path.
@@ -117,6 +129,10 @@ impl<'a> Plan<'a> {
     fn compare(&mut self, old: Option<Entry>, new: Option<Entry>) -> Result<(), Failure> {
         use Entry::{Ephemeral, Foreign, Node, Unreadable};
         match (old, new) {
+            (_, Some(Ephemeral(path))) if path.is_empty() => {
+                let root = self.source.side.root();
+                return Err(Failure::usage(format!("{root}: an ephemeral node has no copy")));
+            }
             // It counts as absent: a persistent node of the same name is not its copy.
             (old, Some(Ephemeral(path))) => {
                 let reason = SkipReason::Ephemeral(Role::Source);
@@ -132,9 +148,11 @@ impl<'a> Plan<'a> {
             (Some(Unreadable(path, failure)), new) => {
                 self.skip(path, SkipReason::Failed(failure), new.is_some());
             }
-            (Some(Foreign(path)), _) | (_, Some(Foreign(path))) => {
+            (Some(Foreign(path)), _) | (_, Some(Foreign(path))) if path.ends_with(GIT_PATH_END) => {
                 self.skip(path, SkipReason::Excluded, false);
             }
+            (_, Some(Foreign(path))) => self.skip(path, SkipReason::Store(Role::Source), false),
+            (Some(Foreign(path)), _) => self.skip(path, SkipReason::Store(Role::Target), false),
             (Some(Ephemeral(path)), Some(Node(_))) => self.skip(path, SkipReason::Occupied, true),
             (Some(Ephemeral(path)), None) => {
                 self.skip(path, SkipReason::Ephemeral(Role::Target), false);
@@ -150,7 +168,9 @@ impl<'a> Plan<'a> {
     fn create(&mut self, mut new: Record) {
         new.excludes = self.filter.enter(&new.path, &new.excludes, &[]);
         self.select_fields(&mut new);
-        match self.target.side.check_create(&new) {
+        let target = self.target.side;
+        let inherited = self.inheritance.as_mut().map_or(Ok(()), |it| it.create(target, &mut new));
+        match inherited.and_then(|()| target.check_create(&new)) {
             Ok(()) => self.ready.push_back(Step::Create(new)),
             Err(failure) => self.skip(new.path, SkipReason::Failed(failure), true),
         }
@@ -159,6 +179,9 @@ impl<'a> Plan<'a> {
     fn update(&mut self, old: Record, mut new: Record) -> Result<(), Failure> {
         new.excludes = self.filter.enter(&new.path, &new.excludes, &old.excludes);
         self.select_fields(&mut new);
+        if let Some(inheritance) = &mut self.inheritance {
+            inheritance.update(&old, &new);
+        }
         let is_other_data = new.bytes() != old.bytes();
         let is_other_acl = !self.is_same_acl(&old.acl, &new.acl)?;
         if is_other_acl && new.acl_origin == Origin::Empty {
@@ -170,8 +193,8 @@ impl<'a> Plan<'a> {
         };
         let mut changed = differing(Origin::Stated);
         let kept = differing(Origin::Omitted);
-        if changed.data {
-            if let Err(failure) = self.target.side.check_data(&new) {
+        if changed.any() {
+            if let Err(failure) = self.target.side.check_update(&new, changed) {
                 // The old data must not get the new ACL. The children are still copied.
                 changed = Fields::default();
                 let path = new.path.clone();
@@ -200,7 +223,7 @@ impl<'a> Plan<'a> {
 
     /// Removes the fields that are outside of the scope.
     fn select_fields(&self, new: &mut Record) {
-        if !self.scope.acl && new.acl_origin != Origin::Unknown {
+        if !self.scope.acl && (new.acl_origin != Origin::Unknown || new.acl != [Acl::open()]) {
             new.acl = vec![Acl::open()];
             new.acl_origin = Origin::Unknown;
         }
@@ -214,7 +237,8 @@ impl<'a> Plan<'a> {
         if self.goal == Goal::Merge {
             return;
         }
-        if let Err(failure) = self.target.side.check_delete(&old.path) {
+        let proven = self.check_absence.map_or(Ok(()), |check| check(&old.path));
+        if let Err(failure) = proven.and_then(|()| self.target.side.check_delete(&old.path)) {
             return self.skip(old.path, SkipReason::Failed(failure), false);
         }
         self.surplus.push(SurplusNode {

@@ -1,22 +1,33 @@
 //! Tells the sides of a plan below which nodes they need not read.
 
+use std::panic::RefUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::record::is_below;
 use crate::pattern::Pattern;
+
+/// Takes a path below the root.
+pub(crate) type PathTest = Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSafe>;
 
 /// Shared by a plan and its readers. It only saves work: the plan drops what was read anyway.
 #[derive(Clone, Default)]
 pub(crate) struct Pruning {
     /// The patterns of the command line, which a reader can apply ahead of the plan.
     patterns: Arc<[Pattern]>,
+    /// The patterns that the target stores, and where it has something. There, an excluded node is
+    /// still compared.
+    stored: Option<(Arc<[Pattern]>, PathTest)>,
     /// The path that the plan has skipped last, for any reason.
     skipped: Arc<Mutex<Option<String>>>,
 }
 
 impl Pruning {
     pub(super) fn new(patterns: Vec<Pattern>) -> Self {
-        Self { patterns: patterns.into(), skipped: Arc::default() }
+        Self { patterns: patterns.into(), ..Self::default() }
+    }
+
+    pub(super) fn with_stored(self, patterns: Vec<Pattern>, may_have: PathTest) -> Self {
+        Self { stored: Some((patterns.into(), may_have)), ..self }
     }
 
     pub(super) fn skip(&self, path: &str) {
@@ -28,5 +39,8 @@ impl Pruning {
         let skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
         skipped.as_ref().is_some_and(|skipped| path == skipped || is_below(path, skipped))
             || self.patterns.iter().any(|pattern| pattern.matches(path))
+            || self.stored.as_ref().is_some_and(|(patterns, may_have)| {
+                patterns.iter().any(|pattern| pattern.matches(path)) && !may_have(path)
+            })
     }
 }

@@ -8,13 +8,16 @@ use zookeeper_blocking::{Acl, CreateMode, op};
 use super::exclude::Exclude;
 use crate::failure::Failure;
 
+/// Ends the path of git's directory, so that no node has the same path.
+pub(crate) const GIT_PATH_END: char = '\0';
+
 /// What a subtree has at a path.
 #[derive(Debug)]
 pub(crate) enum Entry {
     Node(Record),
     /// A node that belongs to the session that created it.
     Ephemeral(String),
-    /// Something that is no node, and must stay: git's own files.
+    /// Something that is no node, and must stay: the store of git, Mercurial or Subversion.
     Foreign(String),
     /// A node that cannot be read is not absent: the other side stays as it is there.
     Unreadable(String, Failure),
@@ -44,6 +47,8 @@ pub(crate) struct Record {
     pub(crate) acl_origin: Origin,
     pub(crate) kind: NodeKind,
     pub(crate) has_children: bool,
+    /// Whether the node is a local directory without a file for its data, its ACL or its counter.
+    pub(crate) is_bare_directory: bool,
     /// The number that the next sequential child gets.
     pub(crate) counter: u32,
     /// The patterns that a copy has left out below this node.
@@ -85,6 +90,7 @@ impl Record {
             acl_origin: Origin::Unknown,
             kind: NodeKind::Persistent,
             has_children: false,
+            is_bare_directory: false,
             counter: 0,
             excludes: Vec::new(),
         }

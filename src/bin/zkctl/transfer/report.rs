@@ -27,10 +27,17 @@ impl<'a> SkipReport<'a> {
     }
 
     pub(super) fn add(&mut self, step: &Step) -> Result<(), Failure> {
-        let Step::Skip { reason, is_in_source, .. } = step else { return Ok(()) };
+        let Step::Skip { path, reason, is_in_source } = step else { return Ok(()) };
         match reason {
             SkipReason::Failed(failure) => self.context.report(failure)?,
-            SkipReason::Ephemeral(_) | SkipReason::ExcludedBy(_) if self.is_quiet => {}
+            SkipReason::Ephemeral(_) | SkipReason::ExcludedBy(_) | SkipReason::Store(_)
+                if self.is_quiet => {}
+            SkipReason::Store(role) => {
+                let side = if *role == Role::Source { "source" } else { "target" };
+                let path = path.trim_start_matches('/');
+                self.context
+                    .note(format_args!("{path}: left out as the store of the {side}'s checkout"))?;
+            }
             SkipReason::Ephemeral(Role::Source) => self.ephemeral_in_source += 1,
             SkipReason::Ephemeral(Role::Target) | SkipReason::Occupied => {
                 self.ephemeral_in_target += 1;

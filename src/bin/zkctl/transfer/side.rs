@@ -1,11 +1,14 @@
 //! What a kind of location must provide to be read, and to be written.
 
+use std::sync::Arc;
+
 use zookeeper_blocking::Acl;
 
+use super::doubts::Doubts;
 use super::exclude::Exclude;
-use super::pruning::Pruning;
+use super::pruning::{PathTest, Pruning};
 use super::record::{Entry, Record};
-use super::step::{Goal, Step, Update};
+use super::step::{Fields, Goal, Step, Update};
 use super::summary::Summary;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -30,13 +33,20 @@ pub(crate) enum Purpose {
     Copy { checks_acls: bool },
     /// As the source of `mirror`: a directory without a file for its data has empty data.
     Mirror { checks_acls: bool },
-    /// For `--exact` and `diff`: an omitted field has its default value, and any ACL is accepted.
+    /// For `--exact`: an omitted field has its default value, and any ACL is accepted. But a file
+    /// without any ACL says nothing about ACLs.
     Exact,
+    /// For `diff`: as `Exact`, without that exception.
+    Compare,
     /// As a target. The root may be missing.
     Target,
 }
 
 impl Purpose {
+    pub(super) fn is_exact(self) -> bool {
+        matches!(self, Self::Exact | Self::Compare)
+    }
+
     pub(super) fn checks_acls(self) -> bool {
         matches!(self, Self::Copy { checks_acls: true } | Self::Mirror { checks_acls: true })
     }
@@ -48,8 +58,10 @@ pub(crate) enum Completeness {
     Complete,
     /// An empty directory is more likely a new repository, or a volume that is not mounted.
     CompleteUnlessEmpty,
-    /// The side has reported why, when it was opened.
-    Incomplete,
+    /// Lines were taken out of an export. The side has reported that, when it was opened.
+    Filtered,
+    /// An export lacks its end. The side has reported that too.
+    CutOff,
     /// A copy to the side has not finished, as this file shows.
     Marked(String),
 }
@@ -86,6 +98,37 @@ pub(crate) trait Side {
         pruning: &Pruning,
     ) -> Result<Entries<'a>, Failure>;
 
+    /// Lets later reads show every write that is complete now. Returns false if the side is on a
+    /// server that is cut off from its ensemble.
+    fn catch_up(&self) -> Result<bool, Failure> {
+        Ok(true)
+    }
+
+    /// Makes all later reads show the nodes as they were at one moment.
+    fn take_snapshot(&self, _: &Context, _: Scope, _: &Pruning) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Returns the nodes that show another moment than the others. Comes after a read.
+    fn doubts(&self) -> Doubts {
+        Doubts::default()
+    }
+
+    /// Returns a test for the paths at which this side may have something.
+    fn may_have(&self) -> PathTest {
+        Arc::new(|_| true)
+    }
+
+    /// Returns the ACL of an existing node, for a new child of it.
+    fn read_acl(&self, _path: &str) -> Result<Option<Vec<Acl>>, Failure> {
+        Ok(None)
+    }
+
+    /// Whether not everybody may read the nearest node above the root.
+    fn is_below_protected_node(&self) -> bool {
+        false
+    }
+
     /// Without ACLs on one side, none are read on the other.
     fn has_acls(&self) -> bool {
         true
@@ -96,8 +139,9 @@ pub(crate) trait Side {
         false
     }
 
-    /// Whether a copy of open nodes to this side states no ACLs.
-    fn omits_open_acls(&self) -> bool {
+    /// In a local directory, a new node inherits its parent's ACL, and a copy of open nodes states
+    /// none.
+    fn is_directory(&self) -> bool {
         false
     }
 
@@ -124,8 +168,8 @@ pub(crate) trait Side {
         Ok(())
     }
 
-    /// Fails if this side is a target that cannot hold the new data of an existing node.
-    fn check_data(&self, _new: &Record) -> Result<(), Failure> {
+    /// Fails if this side is a target that cannot hold the new fields of an existing node.
+    fn check_update(&self, _new: &Record, _changed: Fields) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -157,8 +201,9 @@ impl Side for EmptySide {
 pub(crate) trait Target {
     fn side(&self) -> &dyn Side;
 
-    /// Waits until no other copy writes here, and keeps others out. Comes before the first read.
-    fn lock(&self) -> Result<(), Failure> {
+    /// Comes before the first read of a copy that will write. A directory waits here until no other
+    /// copy writes to it, and keeps others out.
+    fn prepare(&self) -> Result<(), Failure> {
         Ok(())
     }
 

@@ -53,6 +53,8 @@ pub(crate) struct Fields {
 pub(crate) enum SkipReason {
     /// By the command line, or as git's own files.
     Excluded,
+    /// The store of Mercurial or Subversion, whose names nodes may have too.
+    Store(Role),
     /// By a pattern that this side stores.
     ExcludedBy(Role),
     /// By a pattern that only the target stores, although the target has the node with other data.

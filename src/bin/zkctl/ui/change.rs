@@ -8,6 +8,7 @@ use zookeeper_blocking::{Client, CreateMode, Stat, path};
 use super::Event;
 use super::cut::keep_end;
 use crate::draft::Draft;
+use crate::existence::check_not_replaced;
 use crate::failure::Failure;
 use crate::output::counted;
 
@@ -58,6 +59,9 @@ impl PendingWrite {
     }
 
     fn run(self, client: &Client) -> Result<String, Failure> {
+        if let Self::Delete { path, stat } = &self {
+            check_not_replaced(client, &[(path.clone(), *stat)])?;
+        }
         match self {
             Self::Create { path } => {
                 client.create(&path, "", CreateMode::Persistent)?;

@@ -28,6 +28,10 @@ pub(super) struct ImportArgs {
     /// As for `zkctl import`: take each export as it is, also an ACL that looks like a mistake
     #[arg(long, requires = "files")]
     exact: bool,
+
+    /// As for `zkctl import`: start although an export is cut off
+    #[arg(long, requires = "files")]
+    allow_incomplete: bool,
 }
 
 impl ImportArgs {
@@ -39,6 +43,9 @@ impl ImportArgs {
         words.extend(steps.as_deref());
         if self.exact {
             words.push("--exact");
+        }
+        if self.allow_incomplete {
+            words.push("--allow-incomplete");
         }
         words.extend(["--", file]);
         parse(&words)

@@ -17,6 +17,7 @@ use super::layout::{ACL, Directory, content_lines, invalid, node_file};
 use crate::acl::{AclList, check_acl};
 use crate::failure::Failure;
 use crate::text_file;
+use crate::transfer::privacy::{has_hash, hides_data};
 use crate::transfer::record::same_entries;
 use crate::transfer::side::Purpose;
 
@@ -55,6 +56,15 @@ impl DirectoryAcls {
             Some(acl) => Some(acl),
             None => self.own.as_deref(),
         }
+    }
+
+    /// Whether others must not read the data of the directory's node.
+    pub(super) fn hides_data(&self) -> bool {
+        self.own.as_deref().is_some_and(|acl| !acl.is_empty() && hides_data(acl))
+    }
+
+    pub(super) fn has_hash(&self) -> bool {
+        self.own.iter().chain(self.exceptions.values()).any(|acl| has_hash(acl))
     }
 
     pub(super) fn to_text(&self) -> String {

@@ -6,15 +6,30 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use super::layout::{
-    DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file, open_directory,
+    ACL, DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file, open_directory,
 };
 use super::unsynced::{Unsynced, sync_file};
 use crate::failure::Failure;
 use crate::text_file;
+use crate::transfer::privacy::{private_mode, restrict, restricted_mode};
+
+/// What a file is to have.
+#[derive(Clone, Copy)]
+pub(super) struct Content<'a> {
+    pub(super) bytes: &'a [u8],
+    /// Whether other users must not read it.
+    pub(super) is_private: bool,
+}
+
+impl<'a> From<&'a String> for Content<'a> {
+    fn from(text: &'a String) -> Self {
+        Self { bytes: text.as_bytes(), is_private: false }
+    }
+}
 
 pub(super) struct Files<'a> {
     root: &'a Path,
@@ -38,7 +53,7 @@ impl<'a> Files<'a> {
     pub(super) fn mark(&mut self) -> Result<(), Failure> {
         if !self.is_marked {
             let lines = format!("{}{}\n", self.other_sources()?, self.source);
-            self.replace(&self.root.join(INCOMPLETE), lines.as_bytes())?;
+            self.replace(&self.root.join(INCOMPLETE), (&lines).into())?;
             sync_file(self.root)?;
             self.is_marked = true;
         }
@@ -63,10 +78,8 @@ impl<'a> Files<'a> {
     /// Removes this copy from the mark. A copy from one source does not complete another source.
     pub(super) fn unmark(self) -> Result<(), Failure> {
         let mark = self.root.join(INCOMPLETE);
-        match self.other_sources()?.as_str() {
-            "" => remove(&mark),
-            lines => self.replace(&mark, lines.as_bytes()),
-        }
+        let lines = self.other_sources()?;
+        if lines.is_empty() { remove(&mark) } else { self.replace(&mark, (&lines).into()) }
     }
 
     /// Removes the mark of a node, whichever sources it names.
@@ -93,13 +106,13 @@ impl<'a> Files<'a> {
     pub(super) fn create_directory(
         &mut self,
         place: &Path,
-        node_files: &[(&str, &[u8])],
+        node_files: &[(&str, Content<'_>)],
     ) -> Result<(), Failure> {
         self.begin_change(place)?;
         let fill = |directory: &Path| {
             node_files
                 .iter()
-                .try_for_each(|(name, content)| self.replace(&directory.join(name), content))
+                .try_for_each(|(name, content)| self.replace(&directory.join(name), *content))
         };
         if place == self.root {
             return fill(place);
@@ -111,7 +124,7 @@ impl<'a> Files<'a> {
     }
 
     /// Writes the data of a node. A missing node is created as a file.
-    pub(super) fn write_data(&mut self, place: &Path, data: &[u8]) -> Result<(), Failure> {
+    pub(super) fn write_data(&mut self, place: &Path, data: Content<'_>) -> Result<(), Failure> {
         self.begin_change(place)?;
         if place.is_dir() {
             // Also if it is empty: without the file, `cp` would leave a node's data.
@@ -121,15 +134,32 @@ impl<'a> Files<'a> {
         }
     }
 
+    /// Makes the data of a node that has become protected private.
+    pub(super) fn restrict_data(&mut self, place: &Path) -> Result<(), Failure> {
+        let file = if place.is_dir() { node_file(place, DATA)? } else { Some(place.to_owned()) };
+        let Some(file) = file else { return Ok(()) };
+        self.begin_change(place)?;
+        let opened = fs::File::options().read(true).custom_flags(NO_FOLLOW).open(&file);
+        opened.and_then(|file| restrict(&file)).map_err(at(&file))
+    }
+
+    /// Gives a directory without files one, so that git keeps it, and `mirror` trusts it.
+    pub(super) fn fill_if_empty(&mut self, place: &Path) -> Result<(), Failure> {
+        if place == self.root || !place.read_dir().is_ok_and(|mut files| files.next().is_none()) {
+            return Ok(());
+        }
+        self.write_data(place, Content { bytes: b"", is_private: false })
+    }
+
     pub(super) fn write_node_file(
         &mut self,
         place: &Path,
         name: &str,
-        content: &str,
+        content: Content<'_>,
     ) -> Result<(), Failure> {
         self.make_directory(place)?;
         self.begin_change(place)?;
-        self.replace(&place.join(name), content.as_bytes())
+        self.replace(&place.join(name), content)
     }
 
     pub(super) fn remove_node_file(&mut self, place: &Path, name: &str) -> Result<(), Failure> {
@@ -165,8 +195,11 @@ impl<'a> Files<'a> {
         let temporary = self.temporary_beside(place)?;
         fs::create_dir(&temporary).map_err(at(place))?;
         keep_owner(&open_directory(&temporary).map_err(at(place))?, &file);
-        if file.len() > 0 {
-            rename(place, &temporary.join(DATA))?;
+        let data = temporary.join(DATA);
+        if file.len() > 0 && fs::hard_link(place, &data).is_err() {
+            rename(place, &data)?;
+        } else if exchange(&temporary, place).is_ok() {
+            return remove(&temporary);
         } else {
             remove(place)?;
         }
@@ -181,29 +214,46 @@ impl<'a> Files<'a> {
         }
         self.begin_change(place)?;
         let temporary = self.temporary_beside(place)?;
-        match node_file(place, DATA)? {
-            Some(data) => rename(&data, &temporary)?,
-            None => {
-                let empty = fs::File::create_new(&temporary).map_err(at(place))?;
-                keep_owner(&empty, &place.metadata().map_err(at(place))?);
-            }
+        let data = place.join(DATA);
+        if node_file(place, DATA)?.is_none() {
+            let empty = fs::File::create_new(&temporary).map_err(at(place))?;
+            keep_owner(&empty, &place.metadata().map_err(at(place))?);
+        } else if fs::hard_link(&data, &temporary).is_err() {
+            rename(&data, &temporary)?;
         }
+        if exchange(&temporary, place).is_ok() {
+            return fs::remove_dir_all(&temporary).map_err(at(place));
+        }
+        remove(&data)?;
         fs::remove_dir(place).map_err(at(place))?;
         rename(&temporary, place)
     }
 
-    /// Writes a file in one step. An existing file keeps its permissions, its owner and its group.
-    fn replace(&self, file: &Path, data: &[u8]) -> Result<(), Failure> {
+    /// Writes a file in one step. An existing file keeps its owner and its group. It also keeps its
+    /// permissions, unless it gets its first private content or an ACL with a hash.
+    fn replace(&self, file: &Path, content: Content<'_>) -> Result<(), Failure> {
         let temporary = self.temporary_beside(file)?;
         let write = || {
-            let mut new = fs::File::create_new(&temporary)?;
-            if let Ok(old) = file.metadata() {
+            let old = file.metadata().ok();
+            let first_mode = match old {
+                Some(_) => 0o600,
+                None if content.is_private => private_mode(),
+                None => 0o666,
+            };
+            let mut new = fs::File::options()
+                .write(true)
+                .create_new(true)
+                .mode(first_mode)
+                .open(&temporary)?;
+            if let Some(old) = old {
+                let is_restricted = content.is_private && (old.len() == 0 || file.ends_with(ACL));
+                let mode = if is_restricted { restricted_mode(&old) } else { old.mode() };
                 // Without CAP_FOWNER, only the owner sets a mode. A new owner clears the setuid bit.
-                new.set_permissions(fs::Permissions::from_mode(old.mode() & 0o777))?;
+                new.set_permissions(fs::Permissions::from_mode(mode & 0o777))?;
                 keep_owner(&new, &old);
-                let _ = new.set_permissions(old.permissions());
+                let _ = new.set_permissions(fs::Permissions::from_mode(mode));
             }
-            new.write_all(data)?;
+            new.write_all(content.bytes)?;
             fs::rename(&temporary, file)
         };
         write().map_err(|error| {
@@ -235,6 +285,20 @@ pub(super) fn keep_owner(new: &fs::File, old: &fs::Metadata) {
     if fchown(new, Some(old.uid()), Some(old.gid())).is_err() {
         let _ = fchown(new, None, Some(old.gid()));
     }
+}
+
+const NO_FOLLOW: i32 = rustix::fs::OFlags::NOFOLLOW.bits() as i32;
+
+/// Swaps two names in one step, so that a copy that is killed loses neither file.
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+fn exchange(_: &Path, _: &Path) -> io::Result<()> {
+    Err(ErrorKind::Unsupported.into())
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), Failure> {

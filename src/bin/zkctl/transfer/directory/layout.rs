@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
@@ -22,6 +22,10 @@ pub(super) const TEMPORARY: &str = "zknode.tmp";
 /// Git's own files are neither copied nor deleted, and no node may become one: git runs some.
 pub(super) const GIT: &str = ".git";
 
+/// The stores of Mercurial and Subversion, each with a file by which it differs from a node.
+const STORES: [(&str, &str); 2] = [(".hg", "requires"), (".svn", "wc.db")];
+
+#[derive(Clone)]
 pub(in crate::transfer) struct Directory {
     /// As it was typed, without a slash at the end.
     pub(super) name: String,
@@ -47,7 +51,22 @@ impl Directory {
         let real = path.ancestors().find_map(|start| {
             Some(start.canonicalize().ok()?.join(path.strip_prefix(start).ok()?))
         });
-        Ok(real.unwrap_or(path))
+        let real = real.unwrap_or(path);
+        if real.components().any(|name| name == Component::ParentDir) {
+            return Err(invalid(&self.path, "a directory before the .. does not exist"));
+        }
+        Ok(real)
+    }
+
+    /// Whether `other` is this directory or lies in it, by any path: a bind mount gives a second one.
+    pub(in crate::transfer) fn contains(&self, other: &Self) -> Result<bool, Failure> {
+        let (root, other) = (self.real_path()?, other.real_path()?);
+        let identity = |path: &Path| {
+            path.metadata().ok().filter(fs::Metadata::is_dir).map(|it| (it.dev(), it.ino()))
+        };
+        let nearest = other.ancestors().find_map(identity);
+        Ok(other.starts_with(&root)
+            || directories(&root).any(|inner| nearest.is_some() && identity(&inner) == nearest))
     }
 
     /// Returns the files with this name above the root, the nearest first.
@@ -116,7 +135,10 @@ pub(super) fn directories(root: &Path) -> impl Iterator<Item = PathBuf> {
         let directory = remaining.pop()?;
         for file in list(&directory).unwrap_or_default() {
             let is_node = node_name(&file.file_name().to_string_lossy()).is_some();
-            if is_node && file.file_type().is_ok_and(|kind| kind.is_dir()) {
+            if is_node
+                && file.file_type().is_ok_and(|kind| kind.is_dir())
+                && !is_store(&file.path())
+            {
                 remaining.push(file.path());
             }
         }
@@ -127,7 +149,16 @@ pub(super) fn directories(root: &Path) -> impl Iterator<Item = PathBuf> {
 /// Returns the names of the nodes in a directory.
 pub(super) fn child_names(directory: &Path) -> Result<Vec<String>, Failure> {
     let name = |file: fs::DirEntry| node_name(&file.file_name().to_string_lossy()).map(Into::into);
-    Ok(list(directory)?.into_iter().filter_map(name).collect())
+    Ok(list(directory)?
+        .into_iter()
+        .filter(|file| !is_store(&file.path()))
+        .filter_map(name)
+        .collect())
+}
+
+/// Whether this is the store of a checkout of Mercurial or Subversion.
+pub(super) fn is_store(path: &Path) -> bool {
+    STORES.iter().any(|(name, file)| path.ends_with(name) && path.join(file).is_file())
 }
 
 /// Whether the file of a node with this name gets one more `%` in front. Some file systems ignore
@@ -156,11 +187,13 @@ pub(super) fn node_file(place: &Path, name: &str) -> Result<Option<PathBuf>, Fai
     }
 }
 
-/// Whether a link leads to a file in the directory or below it, and to none of git's own files.
+/// Whether a link leads to a file in the directory or below it, and into no checkout's store.
 pub(super) fn leads_into(link: &Path, directory: &Path) -> bool {
     let (Ok(file), Ok(top)) = (link.canonicalize(), directory.canonicalize()) else { return false };
-    let Ok(below) = file.strip_prefix(top) else { return false };
-    file.is_file() && !below.iter().any(|name| name.eq_ignore_ascii_case(GIT))
+    let Ok(below) = file.strip_prefix(&top) else { return false };
+    file.is_file()
+        && !below.iter().any(|name| name.eq_ignore_ascii_case(GIT))
+        && !file.ancestors().take_while(|above| *above != top).any(is_store)
 }
 
 /// Returns the trimmed lines that are neither empty nor comments, with their numbers.

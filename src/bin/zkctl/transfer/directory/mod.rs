@@ -11,6 +11,8 @@
 //! | `zknode.incomplete` | the sources whose copies to here have not finished, one in a line | |
 //! | `zknode.exclude` | the patterns that copies have left out below here, one in a line | none |
 //!
+//! A directory that would be empty gets an empty `zknode.data`, because git drops it otherwise.
+//!
 //! All but the data and the counter also hold for a subtree that begins further down.
 //!
 //! No name leads out of the directory: a node's name has no slash and is neither `.` nor `..`, and

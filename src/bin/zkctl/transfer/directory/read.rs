@@ -9,11 +9,11 @@ use zookeeper_blocking::{Acl, path};
 use super::acl_file::DirectoryAcls;
 use super::exclude_file;
 use super::layout::{COUNTER, DATA, Directory, GIT, NODE_FILES};
-use super::layout::{at, content_lines, invalid, leads_into, list, node_file, node_name};
+use super::layout::{at, content_lines, invalid, is_store, leads_into, list, node_file, node_name};
 use crate::failure::Failure;
 use crate::text_file;
 use crate::transfer::pruning::Pruning;
-use crate::transfer::record::{Entry, Origin, Record};
+use crate::transfer::record::{Entry, GIT_PATH_END, Origin, Record};
 use crate::transfer::side::{Entries, Purpose};
 
 /// Returns the entries. A directory is listed before its own entry is returned.
@@ -27,8 +27,15 @@ pub(super) fn entries(
     let real_root = root.canonicalize().map_err(at(root))?;
     let above = Level { acls: DirectoryAcls::above(directory, purpose)?, children: Vec::new() };
     let mut walk = DirectoryWalk { real_root, purpose, pruning, max_data, levels: vec![above] };
+    let link = |path: &Path| Some((path.to_owned(), path.read_link().ok()?));
+    let links: Vec<_> = root.ancestors().filter_map(link).collect();
     let first = walk.directory(root, String::new())?;
-    Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(Ok)))
+    // Kubernetes swaps such a link for a new version of a ConfigMap, and empties the old one.
+    let checked = move |entry| match links.iter().find(|old| link(&old.0).as_ref() != Some(old)) {
+        Some((link, _)) => Err(invalid(link, "the link has changed during the copy; run it again")),
+        None => Ok(entry),
+    };
+    Ok(Box::new(std::iter::once(Entry::Node(first)).chain(walk).map(checked)))
 }
 
 struct DirectoryWalk {
@@ -45,9 +52,6 @@ struct Level {
     /// The paths of the remaining children with their files, the last child first.
     children: Vec<(String, PathBuf)>,
 }
-
-/// Ends the path of git's directory, so that no node has the same path.
-const NO_NODE: char = '\0';
 
 impl DirectoryWalk {
     fn node(&mut self, file: &Path, path: String) -> Result<Record, Failure> {
@@ -76,15 +80,17 @@ impl DirectoryWalk {
 
     fn directory(&mut self, directory: &Path, path: String) -> Result<Record, Failure> {
         let children = children(directory, &path, self.purpose)?;
-        let acls = match DirectoryAcls::read(directory, self.purpose)? {
-            Some(acls) => acls,
-            None => DirectoryAcls::new(self.inherited_acl(&path)),
-        };
+        let acl_file = DirectoryAcls::read(directory, self.purpose)?;
+        let has_acl_file = acl_file.is_some();
+        let acls = acl_file.unwrap_or_else(|| DirectoryAcls::new(self.inherited_acl(&path)));
         let data =
             node_file(directory, DATA)?.map(|file| data(&file, self.max_data)).transpose()?;
+        let counter_file = node_file(directory, COUNTER)?;
+        let is_bare = data.is_none() && !has_acl_file && counter_file.is_none();
         let mut record = self.record(path, data, acls.own.clone());
-        record.has_children = children.iter().any(|(path, _)| !path.ends_with(NO_NODE));
-        if let Some(file) = node_file(directory, COUNTER)? {
+        record.is_bare_directory = is_bare;
+        record.has_children = children.iter().any(|(path, file)| !is_foreign(path, file));
+        if let Some(file) = counter_file {
             record.counter = counter(&file)?;
         }
         // The patterns of the root are among the side's outer patterns.
@@ -128,7 +134,7 @@ impl Iterator for DirectoryWalk {
                 _ => self.levels.pop(),
             };
         };
-        if path.ends_with(NO_NODE) {
+        if is_foreign(&path, &file) {
             return Some(Entry::Foreign(path));
         }
         Some(match self.node(&file, path.clone()) {
@@ -136,6 +142,10 @@ impl Iterator for DirectoryWalk {
             Err(failure) => Entry::Unreadable(path, failure),
         })
     }
+}
+
+fn is_foreign(path: &str, file: &Path) -> bool {
+    path.ends_with(GIT_PATH_END) || is_store(file)
 }
 
 /// Returns the paths of a directory's children with their files, the last child first.
@@ -151,7 +161,7 @@ fn children(
         if let Some(name) = node_name(&file_name) {
             children.push((format!("{path}/{name}"), file.path()));
         } else if file_name.eq_ignore_ascii_case(GIT) {
-            children.push((format!("{path}/{NO_NODE}"), file.path()));
+            children.push((format!("{path}/{GIT_PATH_END}"), file.path()));
         } else if let Some(meant) = NODE_FILES.iter().find(|it| it.eq_ignore_ascii_case(&file_name))
         {
             if purpose == Purpose::Target && file.path().is_symlink() {

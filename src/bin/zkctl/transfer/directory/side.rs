@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 use super::acl_file::DirectoryAcls;
 use super::layout::{ACL, DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
@@ -12,7 +13,7 @@ use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
-use crate::transfer::pruning::Pruning;
+use crate::transfer::pruning::{PathTest, Pruning};
 use crate::transfer::record::Record;
 use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
 use crate::transfer::side::{Side, Target, WriteOptions, Writer};
@@ -57,8 +58,13 @@ impl Side for DirectorySide {
         self.directory.real_path().is_ok_and(|root| root.ancestors().any(is_top))
     }
 
-    fn omits_open_acls(&self) -> bool {
+    fn is_directory(&self) -> bool {
         true
+    }
+
+    fn may_have(&self) -> PathTest {
+        let directory = self.directory.clone();
+        Arc::new(move |path| directory.place(path).symlink_metadata().is_ok())
     }
 
     fn has_invalid_acl(&self) -> bool {
@@ -68,7 +74,7 @@ impl Side for DirectorySide {
     }
 
     fn completeness(&self) -> Completeness {
-        let Ok(root) = self.directory.real_path() else { return Completeness::Incomplete };
+        let Ok(root) = self.directory.real_path() else { return Completeness::CutOff };
         let places = root.ancestors().map(Path::to_owned).chain(directories(&root));
         if let Some(mark) = places.map(|place| place.join(INCOMPLETE)).find(|mark| mark.exists()) {
             Completeness::Marked(mark.display().to_string())
@@ -136,7 +142,7 @@ impl Target for DirectorySide {
         self
     }
 
-    fn lock(&self) -> Result<(), Failure> {
+    fn prepare(&self) -> Result<(), Failure> {
         if self.directory.path.is_dir() { self.lock.acquire(&self.directory) } else { Ok(()) }
     }
 

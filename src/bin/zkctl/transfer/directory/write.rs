@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use zookeeper_blocking::{Acl, path};
 
 use super::acl_file::{DirectoryAcls, same_acl};
-use super::files::Files;
+use super::files::{Content, Files};
 use super::layout::{ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, TEMPORARY};
 use super::layout::{child_names, invalid, list, node_file};
 use super::lock::TargetLock;
@@ -18,6 +18,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
 use crate::output::counted;
+use crate::transfer::privacy::hides_data;
 use crate::transfer::record::{Record, is_below};
 use crate::transfer::side::{Ending, Purpose, WriteOptions, Writer};
 use crate::transfer::step::{Goal, SkipReason, Step, Update};
@@ -63,6 +64,8 @@ struct OpenNode {
     pending_data: Option<Vec<u8>>,
     old_counter: u32,
     counter: u32,
+    /// In the source, where they may be ephemeral or excluded.
+    has_children: bool,
     copied_children: u32,
     /// The children that need their `zknode.acl` only until this node has its new ACL.
     heirs: Vec<PathBuf>,
@@ -122,13 +125,16 @@ impl<'a> DirectoryWriter<'a> {
         node.acls = node.wanted_acls.clone();
 
         let acl_text = node.acl_file.as_ref().map(DirectoryAcls::to_text);
+        let data = Content { bytes: new.bytes(), is_private: node.acls.hides_data() };
         if acl_text.is_none() && !new.has_children && !new.path.is_empty() {
-            self.files.write_data(&node.place, new.bytes())?;
+            self.files.write_data(&node.place, data)?;
         } else {
             let mut node_files = Vec::new();
-            node_files.extend(acl_text.as_ref().map(|text| (ACL, text.as_bytes())));
+            let is_private = node.acls.has_hash();
+            node_files
+                .extend(acl_text.as_ref().map(|text| (ACL, Content { is_private, ..text.into() })));
             if !new.bytes().is_empty() {
-                node_files.push((DATA, new.bytes()));
+                node_files.push((DATA, data));
             }
             self.files.create_directory(&node.place, &node_files)?;
         }
@@ -154,6 +160,9 @@ impl<'a> DirectoryWriter<'a> {
             node.wanted_acls = acls.clone();
         }
         node.want_acl(new.stated_acl());
+        if changed.acl && hides_data(&new.acl) && !hides_data(&old.acl) {
+            self.files.restrict_data(&node.place)?;
+        }
         node.old_counter = old.counter;
         node.may_become_file = (old.has_children || old.counter > 0) && !new.has_children;
         if changed.data {
@@ -179,7 +188,11 @@ impl<'a> DirectoryWriter<'a> {
             exclude_file::read(&place)?.iter().map(|it| it.above(path)).collect();
         if !excludes.is_empty() {
             let root = &self.directory.path;
-            self.files.write_node_file(root, EXCLUDE, &exclude_file::extended(root, &excludes)?)?;
+            self.files.write_node_file(
+                root,
+                EXCLUDE,
+                (&exclude_file::extended(root, &excludes)?).into(),
+            )?;
         }
         self.files.delete(&place)
     }
@@ -230,6 +243,7 @@ impl<'a> DirectoryWriter<'a> {
             pending_data: None,
             old_counter: 0,
             counter: new.counter,
+            has_children: new.has_children,
             copied_children: 0,
             heirs: Vec::new(),
             may_become_file: false,
@@ -242,7 +256,7 @@ impl<'a> DirectoryWriter<'a> {
         }
         self.notes_counters = false;
         let text = exclude_file::extended(&node.place, &new.excludes)?;
-        self.files.write_node_file(&node.place, EXCLUDE, &text)
+        self.files.write_node_file(&node.place, EXCLUDE, (&text).into())
     }
 
     /// Finishes the open nodes that the path `next` is not below.
@@ -261,6 +275,9 @@ impl<'a> DirectoryWriter<'a> {
             self.changed_counters += usize::from(node.write_counter(&mut self.files)?);
             if node.may_become_file {
                 self.files.make_file(&node.place)?;
+            }
+            if node.copied_children == 0 && node.has_children {
+                self.files.fill_if_empty(&node.place)?;
             }
             if node.inherited.changes() && node.could_inherit(node.inherited.later.as_deref()) {
                 if let Some(parent) = self.open.last_mut() {
@@ -382,7 +399,11 @@ impl OpenNode {
             let wanted = self.wanted_acl_file();
             match &wanted {
                 _ if wanted == self.acl_file => {}
-                Some(acls) => files.write_node_file(&self.place, ACL, &acls.to_text())?,
+                Some(acls) => {
+                    let text = acls.to_text();
+                    let content = Content { is_private: acls.has_hash(), ..(&text).into() };
+                    files.write_node_file(&self.place, ACL, content)?;
+                }
                 None => {
                     files.remove_node_file(&self.place, ACL)?;
                     self.may_become_file = true;
@@ -392,7 +413,10 @@ impl OpenNode {
             self.acls = self.wanted_acls.clone();
         }
         match self.pending_data.take() {
-            Some(data) => files.write_data(&self.place, &data),
+            Some(data) => files.write_data(
+                &self.place,
+                Content { bytes: &data, is_private: self.wanted_acls.hides_data() },
+            ),
             None => Ok(()),
         }
     }
@@ -402,7 +426,7 @@ impl OpenNode {
     fn write_counter(&self, files: &mut Files<'_>) -> Result<bool, Failure> {
         let needs_file = self.counter > self.copied_children;
         if needs_file && self.counter != self.old_counter {
-            files.write_node_file(&self.place, COUNTER, &format!("{}\n", self.counter))?;
+            files.write_node_file(&self.place, COUNTER, (&format!("{}\n", self.counter)).into())?;
         } else if !needs_file && self.old_counter > 0 {
             files.remove_node_file(&self.place, COUNTER)?;
         } else {

@@ -1,19 +1,40 @@
 //! What an ACL lets this user do, and how it is widened while a copy needs more.
 //!
 //! An ACL applies from the moment a node is created, so the children of a read-only node could not
-//! be copied. Such a node also grants all permissions to this machine until it is written.
+//! be copied. Such a node also grants all permissions to the user's login until it is written. A
+//! user without a login gets a [temporary one](super::temporary_login).
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 
+use zeroize::Zeroizing;
 use zookeeper_blocking::{Acl, Code, Error, Permissions};
 
 use super::servers::Ensemble;
+use super::temporary_login::{PasswordFile, USER};
+use crate::failure::Failure;
 use crate::retry::repeated;
+use crate::transfer::record::{place, same_entries};
 
 pub(super) struct Access {
     ensemble: Ensemble,
-    /// Requested when it is first needed.
+    /// Requested when it is first needed, and before the temporary login.
     login: OnceCell<Login>,
+    password_file: PasswordFile,
+    /// The entry that names the temporary login, once the client has it.
+    temporary_entry: OnceCell<Acl>,
+    /// Whether an earlier copy has left that login.
+    has_resumed: Cell<bool>,
+}
+
+/// Which login the entry `auth` would name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LoginKind {
+    Usable,
+    Anonymous,
+    /// A `digest` credential without a colon, which an ACL would publish.
+    Weak,
+    /// The servers do not tell.
+    Unknown,
 }
 
 struct Login {
@@ -31,8 +52,10 @@ enum DigestMatch {
 }
 
 impl Access {
-    pub(super) fn new(ensemble: Ensemble) -> Self {
-        Self { ensemble, login: OnceCell::new() }
+    pub(super) fn new(ensemble: Ensemble, root: &str) -> Self {
+        let password_file = PasswordFile::of_target(&place(ensemble.client.chroot(), root));
+        let (login, temporary_entry, has_resumed) = Default::default();
+        Self { ensemble, login, password_file, temporary_entry, has_resumed }
     }
 
     /// Whether the ACL is known to give this user all of these permissions.
@@ -79,12 +102,72 @@ impl Access {
             && stored.iter().all(|entry| written.iter().any(|written| corresponds(written, entry))))
     }
 
-    /// Returns the ACL with all permissions for this machine. It stays as it is for servers before
-    /// ZooKeeper 3.7, which do not report the machine's address.
-    pub(super) fn widened(&self, acl: &[Acl]) -> Result<Vec<Acl>, Error> {
-        let machine = self.login()?.identities.iter().filter(|(scheme, _)| scheme == "ip");
-        let machine = machine.map(|(_, address)| Acl::ip(address, Permissions::ALL));
-        Ok(acl.iter().cloned().chain(machine).collect())
+    pub(super) fn is_anonymous(&self) -> Result<bool, Error> {
+        Ok(self.login()?.kind() == LoginKind::Anonymous)
+    }
+
+    pub(super) fn needs_temporary_login(&self) -> Result<bool, Error> {
+        // Keeper may close the connection at the request for the identities.
+        Ok(!self.ensemble.client.is_keeper()
+            && matches!(self.login()?.kind(), LoginKind::Anonymous | LoginKind::Weak))
+    }
+
+    /// Returns the entry that gives this client all permissions, if there can be one.
+    pub(super) fn own_entry(&self) -> Result<Option<Acl>, Failure> {
+        if !self.needs_temporary_login()? {
+            return Ok((self.login()?.kind() == LoginKind::Usable).then(Acl::creator_all));
+        }
+        if self.temporary_entry.get().is_none() {
+            self.log_in(&self.password_file.create()?)?;
+        }
+        Ok(self.temporary_entry.get().cloned())
+    }
+
+    /// Takes the temporary login of a copy to the same root that has not finished.
+    pub(super) fn resume_login(&self) -> Result<(), Failure> {
+        let Some(password) = self.password_file.read() else { return Ok(()) };
+        if self.temporary_entry.get().is_none() && self.needs_temporary_login()? {
+            self.log_in(&password)?;
+            self.has_resumed.set(true);
+        }
+        Ok(())
+    }
+
+    /// Call this when this copy has narrowed its ACLs. Only a copy that has reached all nodes has
+    /// also narrowed those of an earlier one.
+    pub(super) fn forget_login(&self, has_reached_all: bool) {
+        if self.temporary_entry.get().is_some() && (has_reached_all || !self.has_resumed.get()) {
+            self.password_file.remove();
+        }
+    }
+
+    fn log_in(&self, password: &str) -> Result<(), Error> {
+        // Servers may use another hash, so they get to compute it where that is possible.
+        let entry = match self.is_anonymous()? {
+            true => Acl::creator_all(),
+            false => Acl::digest(USER, password, Permissions::ALL),
+        };
+        let credential = Zeroizing::new(format!("{USER}:{password}"));
+        self.ensemble.client.add_auth("digest", credential.as_str())?;
+        self.temporary_entry.get_or_init(|| entry);
+        Ok(())
+    }
+
+    /// Whether `stored` is `acl` as a copy has widened it. Releases up to 0.1.23 have added the
+    /// machine's address.
+    pub(super) fn is_widened(&self, acl: &[Acl], stored: &[Acl]) -> Result<bool, Error> {
+        let login = self.login()?;
+        let is_added = |entry: &&Acl| {
+            let is_temporary = entry.scheme == "digest" && digest_user(&entry.id) == USER;
+            let is_machine = entry.scheme == "ip" && login.has(entry, DigestMatch::User);
+            entry.permissions == Permissions::ALL
+                && (is_temporary || is_machine)
+                && !acl.contains(entry)
+        };
+        let rest: Vec<Acl> = stored.iter().filter(|entry| !is_added(entry)).cloned().collect();
+        Ok(same_entries(acl, &rest)
+            || self.expands(acl, &rest)?
+            || self.expands(&[acl, &[Acl::creator_all()]].concat(), stored)?)
     }
 
     fn login(&self) -> Result<&Login, Error> {
@@ -102,6 +185,21 @@ impl Access {
 }
 
 impl Login {
+    fn kind(&self) -> LoginKind {
+        let is_weak = |(scheme, user): &(String, String)| {
+            scheme == "digest" && self.digests.iter().all(|id| digest_user(id) != user)
+        };
+        if self.identities.iter().any(is_weak) {
+            LoginKind::Weak
+        } else if !self.digests.is_empty() || self.identities.iter().any(|(it, _)| it != "ip") {
+            LoginKind::Usable
+        } else if self.identities.is_empty() {
+            LoginKind::Unknown
+        } else {
+            LoginKind::Anonymous
+        }
+    }
+
     /// Servers check no ACL for a client that has an identity of this scheme.
     ///
     /// Source: ZooKeeper `ZooKeeperServer.checkACL`.

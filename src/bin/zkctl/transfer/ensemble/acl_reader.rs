@@ -102,7 +102,7 @@ fn is_current(answer: &AclReply, walked: &Stat) -> bool {
 
 /// Whether the server has put an `x` in place of a password hash, because the client may not change
 /// the ACL.
-pub(super) fn has_hidden_hash(acl: &[Acl]) -> bool {
+pub(in crate::transfer) fn has_hidden_hash(acl: &[Acl]) -> bool {
     acl.iter().any(|entry| entry.scheme == "digest" && entry.id.ends_with(":x"))
 }
 

@@ -25,6 +25,8 @@ pub(super) struct CounterGap {
     pub(super) path: String,
     pub(super) current: u32,
     pub(super) wanted: u32,
+    /// Whether a copied child's number is in the gap, so that new children would come before it.
+    pub(super) is_needed: bool,
 }
 
 /// What became of the counters of a copy.
@@ -33,16 +35,21 @@ pub(super) struct CounterReport {
     pub(super) advanced: usize,
     /// The first few that stay behind, each as a message.
     named: Vec<String>,
+    /// The first one that is needed.
+    needed: Option<String>,
     pub(super) missed: usize,
 }
 
 impl CounterReport {
     pub(super) fn miss(
         &mut self,
-        CounterGap { path, current, wanted }: &CounterGap,
+        CounterGap { path, current, wanted, is_needed }: &CounterGap,
         why: impl Display,
     ) {
         self.missed += 1;
+        if *is_needed {
+            self.needed.get_or_insert_with(|| path.clone());
+        }
         if self.named.len() < MAX_NAMED {
             self.named.push(format!(
                 "{path}: the next sequential child gets the number {current}, not {wanted} as in the source: {why}"
@@ -52,10 +59,12 @@ impl CounterReport {
 
     pub(super) fn print(&self, context: &Context) -> Result<(), Failure> {
         self.named.iter().try_for_each(|message| context.note(message))?;
-        match self.missed - self.named.len() {
-            0 => Ok(()),
-            more => context.note(format_args!("the same for {}", counted(more, "more counter"))),
+        if let more @ 1.. = self.missed - self.named.len() {
+            context.note(format_args!("the same for {}", counted(more, "more counter")))?;
         }
+        let Some(path) = &self.needed else { return Ok(()) };
+        let why = "new sequential children would come before copied ones, or collide with them";
+        context.report(&Failure::usage(format!("{path}: {why}")))
     }
 }
 

@@ -1,6 +1,8 @@
 //! The records of a subtree of an ensemble.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
@@ -9,10 +11,17 @@ use super::counters;
 use super::servers::Ensemble;
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
+use crate::transfer::doubts::Doubts;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, NodeKind, Origin, Record, is_below};
 use crate::transfer::side::{Entries, Purpose, Scope};
 use crate::walk::refused_path;
+
+/// Collects the nodes that have changed after a transaction.
+pub(super) struct ChangesSince {
+    pub(super) zxid: i64,
+    pub(super) doubts: Rc<RefCell<Doubts>>,
+}
 
 /// Returns the nodes of a subtree. A target without a root has none.
 pub(super) fn entries<'a>(
@@ -22,10 +31,12 @@ pub(super) fn entries<'a>(
     scope: Scope,
     pruning: Pruning,
     purpose: Purpose,
+    changes: Option<ChangesSince>,
 ) -> Entries<'a> {
     let client = &ensemble.client;
     let levels = if scope.recursive { usize::MAX } else { 0 };
     let root_len = root.trim_end_matches('/').len();
+    let changes = changes.map(|changes| (changes, pruning.clone()));
     let is_pruned =
         move |path: &str| path.get(root_len..).is_some_and(|below| pruning.contains(below));
     Box::new(TreeReader {
@@ -37,6 +48,7 @@ pub(super) fn entries<'a>(
         in_flight: VecDeque::new(),
         ready: VecDeque::new(),
         gone: None,
+        changes,
         is_over: false,
     })
 }
@@ -53,6 +65,7 @@ struct TreeReader<'a> {
     ready: VecDeque<Entry>,
     /// The last node that was deleted meanwhile or left out. That goes for all below it too.
     gone: Option<String>,
+    changes: Option<(ChangesSince, Pruning)>,
     is_over: bool,
 }
 
@@ -86,6 +99,7 @@ impl TreeReader<'_> {
                     left_out.push_back((nodes.len(), path, Unavailable::Ephemeral));
                 }
                 Some(Ok(node)) => {
+                    self.note_change(&node.0, &node.2);
                     bytes += node.1.len();
                     nodes.push(node);
                 }
@@ -131,8 +145,10 @@ impl TreeReader<'_> {
                 }
             }
             let acl = match self.acls {
-                Some(_) => self.answer(&path, acls.next(), |client| client.get_acl(&path)),
-                None => Ok(Some((vec![Acl::open()], stat))),
+                Some(_) => self
+                    .answer(&path, acls.next(), |client| client.get_acl(&path))
+                    .map(|answer| answer.map(|(acl, _)| Some(acl))),
+                None => Ok(Some(None)),
             };
             let data = if data.is_empty() {
                 let again = |client: &Client| client.call(op::GetDataOrNull::new(&path));
@@ -147,21 +163,12 @@ impl TreeReader<'_> {
                     self.leave_out(path, Unavailable::Unreadable(error.into()));
                 }
                 (Err(error), _) | (_, Err(error)) => return Err(error.into()),
-                (Ok(Some((acl, _))), _) if has_hidden_hash(&acl) => {
-                    let why = Unavailable::Unreadable(hidden_hashes(&path));
-                    self.leave_out(path, why);
+                (Ok(Some(acl)), Ok(Some(data))) => {
+                    if acl.as_deref().is_some_and(has_hidden_hash) {
+                        self.gone = Some(path.clone());
+                    }
+                    self.ready.push_back(entry(&self.root, path, data, acl, &stat));
                 }
-                (Ok(Some((acl, _))), Ok(Some(data))) => self.ready.push_back(Entry::Node(Record {
-                    path: self.below_root(path),
-                    data,
-                    acl,
-                    kind: NodeKind::Persistent,
-                    has_children: stat.num_children > 0,
-                    counter: counters::of(&stat),
-                    data_origin: Origin::Stated,
-                    acl_origin: if self.acls.is_some() { Origin::Stated } else { Origin::Unknown },
-                    excludes: Vec::new(),
-                })),
                 _ => self.gone = Some(path),
             }
         }
@@ -172,7 +179,7 @@ impl TreeReader<'_> {
     fn leave_out(&mut self, path: String, why: Unavailable) {
         if !self.is_gone(&path) {
             self.gone = Some(path.clone());
-            let path = self.below_root(path);
+            let path = below_root(&self.root, path);
             self.ready.push_back(match why {
                 Unavailable::Ephemeral => Entry::Ephemeral(path),
                 Unavailable::Unreadable(failure) => Entry::Unreadable(path, failure),
@@ -207,13 +214,51 @@ impl TreeReader<'_> {
         is_system(&self.client, &self.root, path)
     }
 
-    fn below_root(&self, path: String) -> String {
-        match self.root.as_str() {
-            "/" if path == "/" => String::new(),
-            "/" => path,
-            root => path.strip_prefix(root).map(str::to_owned).unwrap_or(path),
+    fn note_change(&self, path: &str, stat: &Stat) {
+        let Some((ChangesSince { zxid, doubts }, pruning)) = &self.changes else { return };
+        if stat.mzxid.max(stat.pzxid) > *zxid
+            && !pruning.contains(&below_root(&self.root, path.into()))
+        {
+            doubts.borrow_mut().add(path);
         }
     }
+}
+
+/// Returns the entry of a node that was read. `acl` is `None` if the ACLs are left out.
+pub(super) fn entry(
+    root: &str,
+    path: String,
+    data: Option<Vec<u8>>,
+    acl: Option<Vec<Acl>>,
+    stat: &Stat,
+) -> Entry {
+    if stat.is_ephemeral() {
+        return Entry::Ephemeral(below_root(root, path));
+    }
+    if acl.as_deref().is_some_and(has_hidden_hash) {
+        let why = hidden_hashes(&path);
+        return Entry::Unreadable(below_root(root, path), why);
+    }
+    Entry::Node(Record {
+        path: below_root(root, path),
+        data,
+        data_origin: Origin::Stated,
+        acl_origin: if acl.is_some() { Origin::Stated } else { Origin::Unknown },
+        acl: acl.unwrap_or_else(|| vec![Acl::open()]),
+        kind: NodeKind::Persistent,
+        has_children: stat.num_children > 0,
+        is_bare_directory: false,
+        counter: counters::of(stat),
+        excludes: Vec::new(),
+    })
+}
+
+pub(super) fn below_root(root: &str, mut path: String) -> String {
+    let root = if path == root { root } else { root.trim_end_matches('/') };
+    if path.starts_with(root) {
+        path.drain(..root.len());
+    }
+    path
 }
 
 /// Whether the server itself keeps the node, so that it is no part of the subtree at `root`.
@@ -222,7 +267,7 @@ pub(super) fn is_system(client: &Client, root: &str, path: &str) -> bool {
 }
 
 /// A copy of an ACL that lacks its password hashes would lock everybody out.
-fn hidden_hashes(path: &str) -> Failure {
+pub(super) fn hidden_hashes(path: &str) -> Failure {
     let why = format!(
         "{path}: the ACL has password hashes, which only those see who may change it (see --auth-file and --no-acl)"
     );

@@ -9,11 +9,13 @@ use zookeeper_blocking::{Client, Code, Error, TransactionOp, op};
 
 use super::counters::{self, CounterGap, CounterReport};
 use super::servers::Ensemble;
-use super::set_acls::{NodeAcl, set_acls};
+use super::set_acls::{NodeAcl, has_acl, set_acls};
 use super::widened::WidenedNodes;
+use crate::existence::is_private;
 use crate::failure::Failure;
-use crate::retry::{MAX_TRIES, is_lost};
-use crate::transfer::record::is_below;
+use crate::retry::{MAX_TRIES, is_lost, repeated};
+use crate::transfer::privacy::hides_data;
+use crate::transfer::record::{Record, is_below};
 
 pub(super) struct BatchSender {
     /// The batch that is being collected.
@@ -33,12 +35,30 @@ pub(super) struct WriteBatch {
     /// The paths of nodes that exist, with their new data.
     pub(super) data: Vec<(String, Option<Vec<u8>>)>,
     /// Creations and deletions.
-    pub(super) operations: Vec<TransactionOp<'static>>,
+    pub(super) operations: Vec<Operation>,
     pub(super) counters: Vec<CounterGap>,
     /// The widened nodes below which nothing more is written.
     pub(super) finished: Vec<String>,
     /// The size of the paths and the data.
     pub(super) bytes: usize,
+}
+
+/// A write, with the whole path of its node.
+pub(super) enum Operation {
+    Create(Record),
+    SetData(String, Option<Vec<u8>>),
+    Delete(String),
+}
+
+impl Operation {
+    fn to_request(&self) -> TransactionOp<'static> {
+        match self {
+            Self::Create(new) => new.clone().create("").into(),
+            Self::SetData(path, Some(data)) => op::SetData::new(path.clone(), data.clone()).into(),
+            Self::SetData(path, None) => op::SetData::null(path.clone()).into(),
+            Self::Delete(path) => op::Delete::new(path.clone()).into(),
+        }
+    }
 }
 
 /// What only the sending thread knows of a copy.
@@ -126,7 +146,7 @@ impl BatchWriter {
             let with_old_acl = self.write_acls(batch.acls)?;
             let data = batch.data.into_iter().filter(|(path, _)| !with_old_acl.contains(path));
             let mut operations = batch.operations;
-            operations.splice(..0, data.map(set_data));
+            operations.splice(..0, data.map(|(path, data)| Operation::SetData(path, data)));
             self.write(operations)?;
             let report = &mut self.outcome.counters;
             if !counters::advance(&self.client, batch.counters, report, || widened.must_stop())? {
@@ -156,10 +176,10 @@ impl BatchWriter {
 
     /// Sends an operation again if its reply was lost: each has the same effect if it is performed
     /// twice.
-    fn write(&mut self, mut operations: Vec<TransactionOp<'static>>) -> Result<(), Error> {
+    fn write(&mut self, mut operations: Vec<Operation>) -> Result<(), Error> {
         let mut failed = Ok(());
         for tries in 1.. {
-            let results = self.client.write_many(operations.iter().cloned());
+            let results = self.client.write_many(operations.iter().map(Operation::to_request));
             let mut again = Vec::new();
             for (operation, result) in operations.into_iter().zip(results) {
                 let Err(error) = result else { continue };
@@ -175,8 +195,7 @@ impl BatchWriter {
                     }
                     (Some(Code::NoNode), "delete") => {}
                     (Some(Code::NotEmpty), _) => self.outcome.not_empty += 1,
-                    // The last try has created it.
-                    (Some(Code::NodeExists), _) if tries > 1 => {}
+                    (Some(Code::NodeExists), _) if tries > 1 && self.has_created(&operation)? => {}
                     (Some(Code::NodeExists), _) => {
                         self.widened.forget(path);
                         failed = failed.and(Err(error));
@@ -201,6 +220,20 @@ impl BatchWriter {
         failed
     }
 
+    /// Whether a node that a repeated create has found is the one that the first try has made.
+    fn has_created(&self, operation: &Operation) -> Result<bool, Error> {
+        let Operation::Create(new) = operation else { return Ok(false) };
+        match repeated(|| self.client.get_data(&new.path)) {
+            Ok((data, stat)) => Ok(data == new.bytes()
+                && !stat.is_ephemeral()
+                && has_acl(&self.client, &new.path, &new.acl)),
+            // Its ACL may forbid the read, and a worker may have taken it.
+            Err(error) if is_private(&error) => Ok(hides_data(&new.acl)),
+            Err(error) if error.is_no_node() => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Whether the cause is the node itself: its size, its ACL or its kind. Then the copy goes on.
     fn cannot_hold(&self, error: &Error) -> bool {
         match error.code() {
@@ -211,15 +244,8 @@ impl BatchWriter {
 
     /// The command's context belongs to another thread.
     fn report(&mut self, error: Error) {
-        let exit_code = self.widened.explain(error).report();
+        let exit_code = Failure::from(error).report();
         self.outcome.exit_code.get_or_insert(exit_code);
-    }
-}
-
-fn set_data((path, data): (String, Option<Vec<u8>>)) -> TransactionOp<'static> {
-    match data {
-        Some(data) => op::SetData::new(path, data).into(),
-        None => op::SetData::null(path).into(),
     }
 }
 

@@ -27,7 +27,9 @@ pub(super) fn set_acls(
         for (node, result) in std::mem::take(&mut left).into_iter().zip(results) {
             match result {
                 Err(error) if is_lost(&error) && tries < MAX_TRIES => left.push(node),
-                Err(error) if is_no_auth(&error) && tries > 1 && has_acl(client, &node) => {
+                Err(error)
+                    if is_no_auth(&error) && tries > 1 && has_acl(client, &node.0, &node.1) =>
+                {
                     done.push((node, Ok(())));
                 }
                 result => done.push((node, result)),
@@ -38,15 +40,21 @@ pub(super) fn set_acls(
 }
 
 /// Whether a node that this user could read has got the ACL, as far as the server shows it.
-fn has_acl(client: &Client, (path, acl): &NodeAcl) -> bool {
-    let is_same = |(shown, entry): (&Acl, &Acl)| {
+pub(super) fn has_acl(client: &Client, path: &str, acl: &[Acl]) -> bool {
+    let is_same = |shown: &Acl, entry: &Acl| {
         let hidden = shown.id.strip_suffix(":x").zip(entry.id.split_once(':'));
-        (&shown.scheme, shown.permissions) == (&entry.scheme, entry.permissions)
-            && (shown.id == entry.id || hidden.is_some_and(|(shown, (user, _))| shown == user))
+        let is_same_id =
+            shown.id == entry.id || hidden.is_some_and(|(shown, (user, _))| shown == user);
+        let is_login = entry.scheme == "auth" && !matches!(&*shown.scheme, "world" | "ip");
+        shown.permissions == entry.permissions
+            && (is_login || (shown.scheme == entry.scheme && is_same_id))
     };
     match repeated(|| client.get_acl(path)) {
-        Ok((shown, _)) => shown.len() == acl.len() && shown.iter().zip(acl).all(is_same),
-        Err(error) => is_no_auth(&error),
+        Ok((shown, _)) => {
+            shown.iter().all(|shown| acl.iter().any(|entry| is_same(shown, entry)))
+                && acl.iter().all(|entry| shown.iter().any(|shown| is_same(shown, entry)))
+        }
+        Err(error) => is_no_auth(&error) || error.is_no_node(),
     }
 }
 

@@ -1,30 +1,123 @@
 //! A subtree of an ensemble as a side of a copy.
 
-use zookeeper_blocking::Acl;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use zookeeper_blocking::{Acl, Code, Error, path};
 
 use super::access::Access;
-use super::read;
+use super::acl_reader::has_hidden_hash;
+use super::read::{self, ChangesSince};
 use super::servers::Ensemble;
+use super::snapshot::{self, Snapshot};
 use super::write::{TreeWriter, needed_below};
 use crate::connect_string::split_servers;
 use crate::connection::max_buffer::DEFAULT_SIZE;
 use crate::context::Context;
+use crate::existence::{catch_up, is_private};
 use crate::failure::Failure;
+use crate::moment::{ChangeWatch, MAX_WALKS};
+use crate::progress::Progress;
+use crate::retry::repeated;
+use crate::transfer::doubts::Doubts;
+use crate::transfer::privacy::hides_data;
 use crate::transfer::pruning::Pruning;
-use crate::transfer::record::{Record, place, same_entries};
+use crate::transfer::record::{Record, place};
 use crate::transfer::side::{Entries, Purpose, Scope, Side, Target, WriteOptions, Writer};
-use crate::transfer::step::Update;
+use crate::transfer::spool::Spool;
+use crate::transfer::step::{Fields, Update};
 
 pub(in crate::transfer) struct Subtree {
     pub(in crate::transfer) ensemble: Ensemble,
     pub(in crate::transfer) root: String,
     purpose: Purpose,
     access: Access,
+    snapshot: RefCell<Option<Rc<Snapshot>>>,
+    /// Without a snapshot, the nodes that have changed after this transaction are in doubt.
+    first_zxid: Cell<Option<i64>>,
+    doubts: Rc<RefCell<Doubts>>,
 }
 
 impl Subtree {
     pub(in crate::transfer) fn new(ensemble: Ensemble, root: String, purpose: Purpose) -> Self {
-        Self { access: Access::new(ensemble.clone()), ensemble, root, purpose }
+        Self {
+            access: Access::new(ensemble.clone(), &root),
+            ensemble,
+            root,
+            purpose,
+            snapshot: RefCell::default(),
+            first_zxid: Cell::default(),
+            doubts: Rc::default(),
+        }
+    }
+
+    /// Whether a copy to here may add a login to the session.
+    pub(in crate::transfer) fn may_log_in(&self) -> Result<bool, Failure> {
+        Ok(self.purpose == Purpose::Target && self.access.needs_temporary_login()?)
+    }
+
+    fn walk<'a>(&self, context: &'a Context, scope: Scope, pruning: &Pruning) -> Entries<'a> {
+        self.doubts.take();
+        let changes = self
+            .first_zxid
+            .get()
+            .map(|zxid| ChangesSince { zxid, doubts: Rc::clone(&self.doubts) });
+        read::entries(
+            context,
+            &self.ensemble,
+            &self.root,
+            scope,
+            pruning.clone(),
+            self.purpose,
+            changes,
+        )
+    }
+
+    /// Returns `None` if there is no room for the spool.
+    fn spool_walk(
+        &self,
+        context: &Context,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<Option<Snapshot>, Failure> {
+        let progress = Progress::new(context, format!("reading {}", self.root));
+        let mut spool = Spool::default();
+        for entry in self.walk(context, scope, pruning) {
+            progress.add(1);
+            if let Err(failure) =
+                snapshot::store(&mut spool, &entry.inspect_err(|_| progress.end())?)
+            {
+                log::debug!("reading without a snapshot: {failure:?}");
+                progress.end();
+                return Ok(None);
+            }
+        }
+        progress.end();
+        Ok(Some(Snapshot::new(&self.root, spool, scope.acl)))
+    }
+
+    /// The client checks the exact size, but only after the node has got its new ACL.
+    fn check_size(&self, new: &Record) -> Result<(), Failure> {
+        let Ensemble { client, connection } = &self.ensemble;
+        let limit = connection.buffer_size().unwrap_or(DEFAULT_SIZE);
+        let path_len =
+            client.chroot().trim_end_matches('/').len() + self.root.len() + new.path.len();
+        if MIN_REQUEST + path_len + new.bytes().len() <= limit {
+            return Ok(());
+        }
+        let path = place(&self.root, &new.path);
+        let len = new.bytes().len();
+        Err(Failure::usage(format!(
+            "{path}: {len} bytes of data do not fit into a request of {limit} bytes. If the servers' jute.maxbuffer is larger, raise the limit with --max-buffer SIZE, or with max_buffer in the profile"
+        )))
+    }
+
+    /// Refuses `auth` without a login, as the servers do. They would give it to the temporary login.
+    fn check_acl(&self, new: &Record, op: &'static str) -> Result<(), Failure> {
+        if new.acl.iter().any(|entry| entry.scheme == "auth") && self.access.is_anonymous()? {
+            return Err(Error::refused(Code::InvalidAcl, op, &place(&self.root, &new.path)).into());
+        }
+        Ok(())
     }
 
     /// Returns the nodes that have a quota. Servers keep these outside of the subtree.
@@ -65,7 +158,70 @@ impl Side for Subtree {
         scope: Scope,
         pruning: &Pruning,
     ) -> Result<Entries<'a>, Failure> {
-        Ok(read::entries(context, &self.ensemble, &self.root, scope, pruning.clone(), self.purpose))
+        Ok(match self.snapshot.borrow().clone() {
+            Some(snapshot) => snapshot.entries(),
+            None => self.walk(context, scope, pruning),
+        })
+    }
+
+    fn catch_up(&self) -> Result<bool, Failure> {
+        Ok(catch_up(&self.ensemble.client)?)
+    }
+
+    fn take_snapshot(
+        &self,
+        context: &Context,
+        scope: Scope,
+        pruning: &Pruning,
+    ) -> Result<(), Failure> {
+        let client = &self.ensemble.client;
+        let is_ignored = {
+            let (client, root, pruning) = (client.clone(), self.root.clone(), pruning.clone());
+            move |path: &str| {
+                read::is_system(&client, &root, path)
+                    || (path != root && pruning.contains(&read::below_root(&root, path.into())))
+            }
+        };
+        self.snapshot.take();
+        for _ in 0..MAX_WALKS {
+            let watch = ChangeWatch::start(context, client, &self.root, is_ignored.clone())?;
+            self.first_zxid.set(Some(client.last_zxid()));
+            let Some(watch) = watch else { break };
+            let Some(mut snapshot) = self.spool_walk(context, scope, pruning)? else { break };
+            let moment = watch.settle(scope.acl)?;
+            let is_found = moment.is_some();
+            if let Some(moment) = moment {
+                snapshot.apply(client, moment.changed)?;
+                self.doubts.take();
+                moment.in_doubt.iter().for_each(|path| self.doubts.borrow_mut().add(path));
+            }
+            self.snapshot.replace(Some(snapshot.into()));
+            if is_found {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn doubts(&self) -> Doubts {
+        self.doubts.borrow().clone()
+    }
+
+    fn read_acl(&self, path: &str) -> Result<Option<Vec<Acl>>, Failure> {
+        if self.purpose != Purpose::Target {
+            return Ok(None);
+        }
+        let path = place(&self.root, path);
+        let (acl, _) = repeated(|| self.ensemble.client.get_acl(&path))?;
+        if has_hidden_hash(&acl) { Err(read::hidden_hashes(&path)) } else { Ok(Some(acl)) }
+    }
+
+    fn is_below_protected_node(&self) -> bool {
+        let above = std::iter::successors(path::parent(&self.root), |at| path::parent(at));
+        let mut acls = above.map(|path| self.ensemble.client.get_acl(path));
+        acls.find(|acl| !acl.as_ref().is_err_and(Error::is_no_node)).is_some_and(|acl| {
+            acl.map_or_else(|error| is_private(&error), |(acl, _)| hides_data(&acl))
+        })
     }
 
     fn expands_acl(&self, written: &[Acl], stored: &[Acl]) -> Result<bool, Failure> {
@@ -73,31 +229,26 @@ impl Side for Subtree {
     }
 
     fn check_create(&self, new: &Record) -> Result<(), Failure> {
+        if self.purpose != Purpose::Target {
+            return Ok(());
+        }
         let path = &new.path;
-        if self.purpose == Purpose::Target
-            && read::is_system(&self.ensemble.client, &self.root, path)
-        {
+        if read::is_system(&self.ensemble.client, &self.root, path) {
             return Err(Failure::usage(format!(
                 "{path}: the servers keep this node for themselves"
             )));
         }
-        self.check_data(new)
+        self.check_size(new).and_then(|()| self.check_acl(new, "create"))
     }
 
-    /// The client checks the exact size, but only after the node has got its new ACL.
-    fn check_data(&self, new: &Record) -> Result<(), Failure> {
-        let Ensemble { client, connection } = &self.ensemble;
-        let limit = connection.buffer_size().unwrap_or(DEFAULT_SIZE);
-        let path_len =
-            client.chroot().trim_end_matches('/').len() + self.root.len() + new.path.len();
-        if self.purpose != Purpose::Target || MIN_REQUEST + path_len + new.bytes().len() <= limit {
-            return Ok(());
+    fn check_update(&self, new: &Record, changed: Fields) -> Result<(), Failure> {
+        if self.purpose == Purpose::Target && changed.data {
+            self.check_size(new)?;
         }
-        let path = place(&self.root, &new.path);
-        let len = new.bytes().len();
-        Err(Failure::usage(format!(
-            "{path}: {len} bytes of data do not fit into a request of {limit} bytes. If the servers' jute.maxbuffer is larger, raise the limit with --max-buffer SIZE, or with max_buffer in the profile"
-        )))
+        if self.purpose == Purpose::Target && changed.acl {
+            self.check_acl(new, "set_acl")?;
+        }
+        Ok(())
     }
 
     fn note_losses(&self, context: &Context) -> Result<(), Failure> {
@@ -122,8 +273,11 @@ impl Target for Subtree {
         if changed.data || needed_below(new).is_empty() {
             return Ok(false);
         }
-        let widened = self.access.widened(&new.acl)?;
-        Ok(same_entries(&widened, &old.acl) || self.access.expands(&widened, &old.acl)?)
+        Ok(self.access.is_widened(&new.acl, &old.acl)?)
+    }
+
+    fn prepare(&self) -> Result<(), Failure> {
+        self.access.resume_login()
     }
 
     fn needs_counter_steps(&self) -> bool {

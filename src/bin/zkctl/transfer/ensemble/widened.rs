@@ -4,7 +4,6 @@
 //! cannot be reached, does that wait for the next run.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -24,8 +23,6 @@ pub(super) struct WidenedNodes {
     client: Client,
     /// The ACL that each node is to get.
     nodes: Mutex<BTreeMap<String, Vec<Acl>>>,
-    /// The entry that widens them.
-    entry: OnceLock<Acl>,
     /// Held while nodes are written.
     writing: Mutex<()>,
     /// A signal has arrived: the copy ends as soon as a later run can continue it.
@@ -39,7 +36,6 @@ impl WidenedNodes {
         Self {
             client: ensemble.client.with_timeout(ensemble.connection.timeout().min(REPLY_TIMEOUT)),
             nodes: Mutex::default(),
-            entry: OnceLock::new(),
             writing: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
@@ -70,31 +66,6 @@ impl WidenedNodes {
         }
         all.extend(nodes);
         Some(writing)
-    }
-
-    /// Notes the entry that widens the nodes, which is the same for all of them.
-    pub(super) fn note_entry(&self, entry: &Acl) {
-        self.entry.get_or_init(|| entry.clone());
-    }
-
-    /// Converts the error of a write, and names the added entry if that may be the cause. Only an
-    /// IPv6 address can be, because all servers accept an IPv4 address.
-    pub(super) fn explain(&self, error: Error) -> Failure {
-        let is_widened = error.at().is_some_and(|at| self.nodes.lock().contains_key(&*at.path));
-        let is_invalid = error.code() == Some(Code::InvalidAcl);
-        let failure = Failure::from(error);
-        match self.entry.get() {
-            Some(entry) if is_invalid && is_widened && entry.id.contains(':') => Failure::Refused {
-                code: failure.exit_code(),
-                why: format!(
-                    "{}; the copy has added {entry} to the ACL for its own writes, and older servers \
-                     refuse IPv6 addresses: connect over IPv4, or log in as a user whom the ACL \
-                     allows to write, or as the super user",
-                    failure.message().unwrap_or_default()
-                ),
-            },
-            _ => failure,
-        }
     }
 
     /// For a node that somebody else has created first.
@@ -128,8 +99,9 @@ impl WidenedNodes {
         failed
     }
 
-    /// Gives all nodes their own ACLs, and names those for which that fails.
-    pub(super) fn clean_up(&self) {
+    /// Gives all nodes their own ACLs, and names those for which that fails. Returns whether there are
+    /// none.
+    pub(super) fn clean_up(&self) -> bool {
         self.is_over.store(true, Ordering::Release);
         // A writer that takes longer waits for servers that do not answer.
         let _writing = self.writing.try_lock_for(3 * REPLY_TIMEOUT);
@@ -143,9 +115,14 @@ impl WidenedNodes {
             log::debug!("restoring ACLs: {error}");
         }
         let open = std::mem::take(&mut *self.nodes.lock());
-        for (path, acl) in open {
-            warn(&path, "may be open to this machine; run the command again, or set", &acl);
+        for (path, acl) in &open {
+            warn(
+                path,
+                "may still let the copy's login do everything; run the command again, or set",
+                acl,
+            );
         }
+        open.is_empty()
     }
 
     /// Ends the copy for a signal. `ended` is disconnected when the command has cleaned up.
@@ -156,8 +133,7 @@ impl WidenedNodes {
             return;
         }
         if ended.recv_timeout(GRACE_PERIOD).is_err_and(|error| error.is_timeout()) {
-            Failure::usage("restoring ACLs; another signal would leave them open to this machine")
-                .report();
+            Failure::usage("restoring ACLs; another signal would leave them wider").report();
             self.clean_up();
         }
     }
@@ -168,7 +144,7 @@ fn warn(path: &str, what: &str, acl: &[Acl]) {
     Failure::usage(format!("{path}: {what} its ACL {}", AclList::text(acl))).report();
 }
 
-/// Whether a refusal shows that the node does not grant everything to this machine. If its ACL
+/// Whether a refusal shows that the node does not grant everything to this client. If its ACL
 /// is invalid, the wider ACL was refused too.
 fn is_narrow(error: &Error) -> bool {
     matches!(error.code(), Some(Code::NoAuth | Code::NoNode | Code::InvalidAcl))

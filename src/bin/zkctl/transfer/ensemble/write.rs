@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crossbeam_channel::bounded;
-use zookeeper_blocking::{Acl, Client, Permissions, op, path};
+use zookeeper_blocking::{Acl, Client, Permissions, path};
 
 use super::access::{Access, is_sealed};
 use super::counters::{CounterGap, CounterReport};
-use super::sender::{BatchSender, interrupted};
+use super::sender::{BatchSender, Operation, interrupted};
 use super::servers::Ensemble;
 use super::widened::WidenedNodes;
 use crate::context::Context;
@@ -28,8 +28,8 @@ pub(super) struct TreeWriter<'a> {
     sender: BatchSender,
     /// The last node that was created or updated, and its ancestors; the root first.
     open: Vec<OpenNode>,
-    /// How many steps the counters may still be advanced.
-    counter_steps: u64,
+    /// How many steps the counters may still be advanced: the others, and the needed ones.
+    counter_steps: [u64; 2],
     /// The counters that need more steps than that.
     too_far: CounterReport,
     /// The steps that these counters need together.
@@ -54,6 +54,8 @@ struct OpenNode {
     /// The counter, with the children that were created so far.
     counter: u32,
     wanted_counter: u32,
+    /// The highest number of a copied sequential child.
+    last_number: Option<u32>,
 }
 
 /// What advancing a counter needs.
@@ -78,7 +80,7 @@ impl<'a> TreeWriter<'a> {
             sender: BatchSender::start(ensemble, &widened)?,
             widened,
             open: Vec::new(),
-            counter_steps,
+            counter_steps: [counter_steps; 2],
             too_far: CounterReport::default(),
             missed_steps: 0,
             signal_guard: SignalGuard { _handler, _ended },
@@ -99,7 +101,8 @@ impl<'a> TreeWriter<'a> {
         }
         let batch = &mut self.sender.batch;
         batch.bytes += new.path.len() + new.bytes().len();
-        batch.operations.push(new.create(self.root).into());
+        new.path = place(self.root, &new.path);
+        batch.operations.push(Operation::Create(new));
         Ok(())
     }
 
@@ -135,12 +138,17 @@ impl<'a> TreeWriter<'a> {
         }
         let batch = &mut self.sender.batch;
         batch.bytes += path.len();
-        batch.operations.push(op::Delete::new(place(self.root, path)).into());
+        batch.operations.push(Operation::Delete(place(self.root, path)));
         Ok(())
     }
 
     fn enter(&mut self, new: &Record, counter: u32) {
+        if let Some(parent) = self.open.last_mut() {
+            let number = sequence_number(&new.path).filter(|it| *it < parent.wanted_counter);
+            parent.last_number = parent.last_number.max(number);
+        }
         self.open.push(OpenNode {
+            last_number: None,
             path: new.path.clone(),
             acl: new.stated_acl().filter(|acl| *acl != [Acl::open()]).map(<[Acl]>::to_vec),
             is_widened: false,
@@ -157,9 +165,8 @@ impl<'a> TreeWriter<'a> {
         if *is_widened || self.access.allows(acl, needed)? {
             return Ok(None);
         }
-        let wider = self.access.widened(acl)?;
-        let Some(entry) = wider.get(acl.len()) else { return Ok(None) };
-        self.widened.note_entry(entry);
+        let Some(entry) = self.access.own_entry()? else { return Ok(None) };
+        let wider = [acl, &[entry][..]].concat();
         *is_widened = true;
         self.sender.batch.widened.push((place(self.root, path), acl.clone()));
         Ok(Some(wider))
@@ -192,6 +199,7 @@ impl<'a> TreeWriter<'a> {
                     path,
                     current: node.counter,
                     wanted: node.wanted_counter,
+                    is_needed: node.last_number >= Some(node.counter),
                 })?;
             }
             if let Some(OpenNode { path, is_widened: true, .. }) = self.open.pop() {
@@ -203,9 +211,11 @@ impl<'a> TreeWriter<'a> {
 
     fn advance(&mut self, gap: CounterGap) -> Result<(), Failure> {
         let steps = u64::from(gap.wanted - gap.current);
-        match self.counter_steps.checked_sub(steps) {
+        let [other, needed] = &mut self.counter_steps;
+        let budget = if gap.is_needed { needed } else { other };
+        match budget.checked_sub(steps) {
             Some(left) => {
-                self.counter_steps = left;
+                *budget = left;
                 self.need(&TO_COUNT)?;
                 self.sender.batch.counters.push(gap);
             }
@@ -226,6 +236,12 @@ impl<'a> TreeWriter<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the ten digits with which the name of a sequential node ends.
+fn sequence_number(path: &str) -> Option<u32> {
+    let digits = path.get(path.len().checked_sub(10)?..)?;
+    digits.parse().ok().filter(|_| !digits.starts_with('+'))
 }
 
 /// What the copy may have to do below a node.
@@ -259,7 +275,10 @@ impl Writer for TreeWriter<'_> {
         let left = if ending == Ending::Failed { Ok(()) } else { self.leave(None) };
         // What was read before a failure is written too.
         let written = self.sender.finish();
-        self.widened.clean_up();
+        if self.widened.clean_up() {
+            let is_recursive = matches!(ending, Ending::Complete | Ending::Partial);
+            self.access.forget_login(is_recursive && written.is_ok() && !context.has_reported());
+        }
         drop(self.signal_guard);
         let outcome = left.and(written)?;
         summary.created = summary.created.saturating_sub(outcome.not_created);

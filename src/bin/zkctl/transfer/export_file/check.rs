@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::output::counted;
 use crate::progress::Progress;
 use crate::text_file::Lines;
+use crate::transfer::doubts::Doubts;
 use crate::transfer::record::{Record, is_below, order};
 use crate::transfer::side::Purpose;
 
@@ -20,7 +21,8 @@ pub(super) struct FileFacts {
     pub(super) root: String,
     pub(super) nodes: u64,
     pub(super) is_out_of_order: bool,
-    has_any_acl: bool,
+    pub(super) has_any_acl: bool,
+    pub(super) doubts: Doubts,
     /// Whether any export in the file says that it has ACLs. `None` if none of them has the field.
     has_acls: Option<bool>,
     /// How many first lines and last lines of exports the file has.
@@ -41,6 +43,7 @@ pub(super) struct NodeLine {
     pub(super) record: Record,
     /// What the line says about the ACLs of its node and of all nodes below.
     pub(super) has_acls: Option<bool>,
+    pub(super) inherit_acl: bool,
 }
 
 impl FileFacts {
@@ -51,6 +54,10 @@ impl FileFacts {
     /// A file without marks cannot be checked.
     pub(super) fn has_marks(&self) -> bool {
         self.first_lines > 0 || self.last_lines > 0
+    }
+
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.first_lines > self.last_lines
     }
 
     /// Returns why the file is known to lack nodes. Added lines are no reason.
@@ -82,6 +89,9 @@ impl FileFacts {
         if let Some(has_acls) = line.has_acls {
             *self.has_acls.get_or_insert(false) |= has_acls;
         }
+        line.in_doubt_paths.iter().for_each(|path| self.doubts.add(path));
+        let unnamed = line.in_doubt.unwrap_or(0).saturating_sub(line.in_doubt_paths.len() as u64);
+        self.doubts.count = self.doubts.count.saturating_add(unnamed);
         if let Some(count) = line.count {
             self.last_lines += 1;
             self.counted = self.counted.saturating_add(count);
@@ -102,7 +112,7 @@ pub(super) fn parse(
     }
     let line = Line::parse(text)?;
     inspect(&line);
-    let has_acls = line.has_acls;
+    let Line { has_acls, inherit_acl, .. } = line;
     let mut record = line.into_record(purpose)?;
     if record.path.is_empty() {
         return Err("the path is empty".into());
@@ -111,7 +121,7 @@ pub(super) fn parse(
     if record.path.ends_with('/') {
         record.path.pop();
     }
-    Ok(Some(NodeLine { record, has_acls }))
+    Ok(Some(NodeLine { record, has_acls, inherit_acl }))
 }
 
 /// Reads all lines, and hands each to `keep`.

@@ -1,14 +1,17 @@
 //! A node as a line of an export.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use zookeeper_blocking::Acl;
 
 use crate::acl::{AclList, check_acl};
+use crate::transfer::doubts::Doubts;
 use crate::transfer::exclude::{Exclude, MAX_EXCLUDES, Reach};
 use crate::transfer::record::{NodeKind, Origin, Record, place};
 use crate::transfer::side::Purpose;
@@ -47,18 +50,27 @@ pub(in crate::transfer) struct Line<'a> {
     counter: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) format: Option<u32>,
-    /// If true, a line without `acl` is a node with which everybody may do everything.
+    /// If true, a line without `acl` is a node with which everybody may do everything, unless a
+    /// line above it has `inherit_acl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) has_acls: Option<bool>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     excluded: Vec<String>,
     /// The number of nodes in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(in crate::transfer) count: Option<u64>,
+    pub(super) count: Option<u64>,
+    /// If true, a line below this one that has no `acl` has its parent's ACL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::transfer) inherit_acl: bool,
+    /// How many nodes show another moment than the others, and the first of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) in_doubt: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) in_doubt_paths: Vec<String>,
 }
 
 /// The fields of [`Line`].
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 15] = [
     "path",
     "data",
     "data_b64",
@@ -71,6 +83,9 @@ const FIELDS: [&str; 12] = [
     "has_acls",
     "excluded",
     "count",
+    "inherit_acl",
+    "in_doubt",
+    "in_doubt_paths",
 ];
 /// What people write for some of them, without capitals and underscores.
 const SYNONYMS: [(&str, &str); 3] = [("value", "data"), ("database64", "data"), ("ttl", "ttl_ms")];
@@ -104,6 +119,9 @@ impl<'a> Line<'a> {
             has_acls: None,
             excluded: Vec::new(),
             count: None,
+            inherit_acl: false,
+            in_doubt: None,
+            in_doubt_paths: Vec::new(),
         }
     }
 
@@ -116,6 +134,18 @@ impl<'a> Line<'a> {
         self.format = Some(FORMAT);
         self.has_acls = Some(has_acls);
         self.excluded = excludes.filter_map(|exclude| exclude.text().map(Into::into)).collect();
+    }
+
+    /// Marks the last line of an export that has all nodes.
+    pub(in crate::transfer) fn end(&mut self, count: u64, doubts: Doubts) {
+        self.count = Some(count);
+        self.in_doubt = Some(doubts.count).filter(|count| *count > 0);
+        self.in_doubt_paths = doubts.paths;
+    }
+
+    /// For an open node that would otherwise inherit its parent's ACL.
+    pub(in crate::transfer) fn state_open_acl(&mut self) {
+        self.acl = Some(Some(Acl::open().to_string()));
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -155,7 +185,9 @@ impl<'a> Line<'a> {
 
     /// The slow way, for a line with further fields. A misspelt field stays, and is refused.
     fn parse_known_fields(text: &str) -> serde_json::Result<Self> {
-        let mut fields: serde_json::Map<_, _> = serde_json::from_str(text)?;
+        let mut fields = serde_json::Deserializer::from_str(text);
+        let mut fields =
+            fields.deserialize_map(FieldsVisitor).and_then(|it| fields.end().map(|()| it))?;
         let has_data = fields.contains_key("data") || fields.contains_key("data_b64");
         let has =
             |field: &str| fields.contains_key(field) || (has_data && field.starts_with("data"));
@@ -169,7 +201,7 @@ impl<'a> Line<'a> {
     /// Returns the node, with its path as it is in the file. Without `acl`, the origin of its ACL
     /// is unknown: it depends on the first line of its export.
     pub(super) fn into_record(self, purpose: Purpose) -> Result<Record, String> {
-        let if_missing = if purpose == Purpose::Exact { Origin::Stated } else { Origin::Omitted };
+        let if_missing = if purpose.is_exact() { Origin::Stated } else { Origin::Omitted };
         let mut record = Record::new(self.path.into_owned());
         let has_data = self.data.is_some() || self.data_b64.is_some();
         record.data_origin = if has_data { Origin::Stated } else { if_missing };
@@ -185,7 +217,7 @@ impl<'a> Line<'a> {
             record.acl_origin = Origin::Stated;
             if !acl.is_empty() {
                 record.acl = acl.parse::<AclList>()?.into_entries();
-            } else if purpose != Purpose::Exact {
+            } else if !purpose.is_exact() {
                 record.acl_origin = Origin::Empty;
             }
         }
@@ -213,6 +245,28 @@ impl<'a> Line<'a> {
             return Err(format!("a counter is at most {}", i32::MAX));
         }
         Ok(record)
+    }
+}
+
+/// Collects the fields of a line, and refuses a known field that occurs twice.
+struct FieldsVisitor;
+
+impl<'de> Visitor<'de> for FieldsVisitor {
+    type Value = serde_json::Map<String, serde_json::Value>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut fields = Self::Value::new();
+        while let Some((name, value)) = map.next_entry::<String, _>()? {
+            let known = FIELDS.into_iter().find(|field| *field == name);
+            if let (Some(_), Some(field)) = (fields.insert(name, value), known) {
+                return Err(de::Error::duplicate_field(field));
+            }
+        }
+        Ok(fields)
     }
 }
 

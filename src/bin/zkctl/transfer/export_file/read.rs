@@ -3,10 +3,13 @@
 use std::iter::{self, Peekable};
 use std::rc::Rc;
 
+use zookeeper_blocking::Acl;
+
 use super::check::{FileFacts, NodeLine, check, parse};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::text_file::{Lines, expand};
+use crate::transfer::doubts::Doubts;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, Origin, Record, is_below, order};
 use crate::transfer::side::{Completeness, Entries, Purpose, Scope, Side};
@@ -112,8 +115,10 @@ impl Side for ExportFile {
             lines: self.lines()?.peekable(),
             name: self.name.clone(),
             root: self.facts.root.clone(),
-            purpose: self.purpose,
+            is_exact: self.purpose == Purpose::Compare
+                || (self.purpose == Purpose::Exact && self.facts.has_any_acl),
             exports: Vec::new(),
+            inherited: Vec::new(),
             remaining: self.facts.nodes,
             last: None,
         };
@@ -129,9 +134,14 @@ impl Side for ExportFile {
     /// A file without marks counts as complete.
     fn completeness(&self) -> Completeness {
         match self.facts.incompleteness() {
-            Some(_) => Completeness::Incomplete,
+            Some(_) if self.facts.is_cut_off() => Completeness::CutOff,
+            Some(_) => Completeness::Filtered,
             None => Completeness::Complete,
         }
+    }
+
+    fn doubts(&self) -> Doubts {
+        self.facts.doubts.clone()
     }
 }
 
@@ -140,9 +150,12 @@ struct FileWalk {
     lines: Peekable<NumberedLines>,
     name: String,
     root: String,
-    purpose: Purpose,
+    /// Whether a line without `acl` opens its node, also outside of an export with `has_acls`.
+    is_exact: bool,
     /// The roots of the exports that the walk is in, and whether each has ACLs.
     exports: Vec<(String, bool)>,
+    /// The ancestors from a line with `inherit_acl` on, with their paths below the root.
+    inherited: Vec<(String, Vec<Acl>)>,
     /// How many more nodes the check has found.
     remaining: u64,
     /// The path of the last node, below the root.
@@ -153,18 +166,19 @@ impl FileWalk {
     fn next(&mut self) -> Result<Option<Record>, Failure> {
         if let Some(parent) = self.missing_parent() {
             self.last = Some(parent.clone());
-            return Ok(Some(Record { has_children: true, ..Record::new(parent) }));
+            let mut record = Record { has_children: true, ..Record::new(parent) };
+            self.inherit(&mut record, false, false);
+            return Ok(Some(record));
         }
-        let Some((_, NodeLine { mut record, has_acls })) = self.lines.next().transpose()? else {
+        let Some((_, NodeLine { mut record, has_acls, inherit_acl })) =
+            self.lines.next().transpose()?
+        else {
             return if self.remaining == 0 { Ok(None) } else { Err(self.changed()) };
         };
         let next = self.lines.peek().and_then(|next| next.as_ref().ok());
         record.has_children =
             next.is_some_and(|(_, next)| is_below(&next.record.path, &record.path));
         let if_missing = self.origin_of_missing_acl(&record.path, has_acls);
-        if record.acl_origin == Origin::Unknown {
-            record.acl_origin = if_missing;
-        }
         let is_expected = match (record.path.strip_prefix(&self.root), &self.last) {
             (Some(below), Some(last)) => below.starts_with('/') && order(last, below).is_lt(),
             (below, _) => below == Some(""),
@@ -175,7 +189,34 @@ impl FileWalk {
         self.remaining -= 1;
         record.path.drain(..self.root.len());
         self.last.get_or_insert_default().clone_from(&record.path);
+        // The first line of another export has its own rules.
+        let has_inherited = self.inherit(&mut record, inherit_acl, has_acls.is_some());
+        if record.acl_origin == Origin::Unknown {
+            record.acl_origin =
+                if has_inherited && !self.is_exact { Origin::Omitted } else { if_missing };
+        }
         Ok(Some(record))
+    }
+
+    /// Gives a node without a stated ACL that of its parent, if a line above it says so. Returns
+    /// whether that has protected it.
+    fn inherit(&mut self, record: &mut Record, passes_on: bool, begins_export: bool) -> bool {
+        while self.inherited.last().is_some_and(|(above, _)| !is_below(&record.path, above)) {
+            self.inherited.pop();
+        }
+        let parent = self.inherited.last().filter(|_| record.acl_origin != Origin::Stated);
+        let acl = parent.map(|(_, acl)| acl).filter(|acl| !begins_export && **acl != record.acl);
+        let has_inherited = acl.is_some();
+        if let Some(acl) = acl {
+            record.acl.clone_from(acl);
+        }
+        if (passes_on || !self.inherited.is_empty()) && record.has_children {
+            // Older exports omit the ACL of an open node, also below a protected one.
+            let acl =
+                if begins_export && !passes_on { vec![Acl::open()] } else { record.acl.clone() };
+            self.inherited.push((record.path.clone(), acl));
+        }
+        has_inherited
     }
 
     /// Returns what a line without `acl` means at this path, by the first line of its export.
@@ -189,7 +230,7 @@ impl FileWalk {
         match self.exports.last() {
             Some((_, true)) => Origin::Stated,
             Some((_, false)) => Origin::Unknown,
-            None if self.purpose == Purpose::Exact => Origin::Stated,
+            None if self.is_exact => Origin::Stated,
             None => Origin::Omitted,
         }
     }

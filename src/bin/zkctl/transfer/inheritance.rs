@@ -1,0 +1,63 @@
+//! The ACL of a new node whose source states none.
+//!
+//! It gets its parent's ACL in the target, unless the source states the parent's ACL: then the
+//! source knows of ACLs, and means an open node. The root inherits nothing, so that a backup of open
+//! nodes stays open wherever it is restored.
+
+use zookeeper_blocking::Acl;
+
+use super::record::{Origin, Record, is_below};
+use super::side::Side;
+use crate::failure::Failure;
+
+/// The ancestors of the current path for which the source states no ACL, the innermost last.
+#[derive(Default)]
+pub(super) struct Inheritance(Vec<Parent>);
+
+struct Parent {
+    path: String,
+    /// In the target. `None` until it is read.
+    acl: Option<Vec<Acl>>,
+}
+
+impl Inheritance {
+    /// Takes a node that both sides have.
+    pub(super) fn update(&mut self, old: &Record, new: &Record) {
+        self.leave(&new.path);
+        if new.acl_origin != Origin::Stated {
+            let acl = old.stated_acl().map(<[Acl]>::to_vec);
+            self.0.push(Parent { path: new.path.clone(), acl });
+        }
+    }
+
+    /// Gives a new node its ACL. Fails if the parent's ACL cannot be read.
+    pub(super) fn create(&mut self, target: &dyn Side, new: &mut Record) -> Result<(), Failure> {
+        self.leave(&new.path);
+        if new.acl_origin == Origin::Stated {
+            return Ok(());
+        }
+        let parent_path = new.path.rsplit_once('/').map(|(parent, _)| parent);
+        if let Some(parent) = self.0.last_mut().filter(|it| Some(&*it.path) == parent_path) {
+            if parent.acl.is_none() {
+                parent.acl = target.read_acl(&parent.path)?;
+            }
+            // An export may have passed on an ACL already.
+            if let (Some(acl), true) = (&parent.acl, new.acl == [Acl::open()]) {
+                new.acl.clone_from(acl);
+            }
+        }
+        if new.has_children {
+            self.0.push(Parent { path: new.path.clone(), acl: Some(new.acl.clone()) });
+        }
+        if new.acl != [Acl::open()] {
+            new.acl_origin = Origin::Stated;
+        }
+        Ok(())
+    }
+
+    fn leave(&mut self, next: &str) {
+        while self.0.last().is_some_and(|parent| !is_below(next, &parent.path)) {
+            self.0.pop();
+        }
+    }
+}
