@@ -23,8 +23,9 @@ struct SharedIdentities {
     /// A hash of each identity that `acl_len` counts. Two passwords of one user are two identities.
     counted: Mutex<Vec<u64>>,
     acl_len: AtomicUsize,
-    /// Whether a `digest` credential has no colon. The servers take all of it as the user name.
-    has_secret_as_name: AtomicBool,
+    /// Whether a `digest` credential has no password. Without a colon, the servers take all of it as
+    /// the user name.
+    has_weak_login: AtomicBool,
 }
 
 impl Identities {
@@ -45,8 +46,9 @@ impl Identities {
             (other, _) => other.to_owned(),
         });
         if scheme == "digest" {
-            if user.is_none() && !credential.is_empty() {
-                self.0.has_secret_as_name.store(true, Ordering::Relaxed);
+            let lacks_password = user.is_none_or(|user| user.len() + 1 == credential.len());
+            if lacks_password && !credential.is_empty() {
+                self.0.has_weak_login.store(true, Ordering::Relaxed);
             }
             self.count(scheme, credential, user.unwrap_or(credential).len() + DIGEST_SUFFIX_LEN);
         }
@@ -69,10 +71,10 @@ impl Identities {
     /// allowed, because nothing else opens the nodes that already have such an entry.
     #[inline]
     pub(crate) fn check_acl(&self, acl: &[Acl], op: &'static str, path: &str) -> Result<()> {
-        let has_secret_as_name = self.0.has_secret_as_name.load(Ordering::Relaxed);
-        if has_secret_as_name && acl.iter().any(|entry| entry.scheme == "auth") {
-            let why = "a `digest` credential of this client has no colon, so the servers would \
-                       write all of it into the ACL; log in with USER:PASSWORD";
+        let has_weak_login = self.0.has_weak_login.load(Ordering::Relaxed);
+        if has_weak_login && acl.iter().any(|entry| entry.scheme == "auth") {
+            let why = "a `digest` credential of this client has no colon or no password, so the ACL \
+                       would show all that is needed to log in; log in with USER:PASSWORD";
             return Err(Error::invalid(op, path, why));
         }
         Ok(())

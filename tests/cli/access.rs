@@ -35,12 +35,12 @@ fn access_control_lists_are_changed_entry_by_entry() {
         zkctl: set_acl /a: [..]
         [..]
         $ zkctl acl set /a world:anyone:x
-        error: invalid value 'world:anyone:x' for '<ACL>': expected scheme:id:permissions such as world:anyone:r, with permissions of the letters cdrwa
+        error: invalid value 'world:...' for '<ACL>': expected scheme:id:permissions such as world:anyone:r, with permissions of the letters cdrwa
 
         For more information, try '--help'.
         [2]
         $ zkctl acl add /a digest:bob:secret:r
-        zkctl: digest:bob needs the hash of a password; for your own, log in with --auth-file and use auth::r
+        zkctl: a digest entry needs the hash of a password; for your own, log in with --auth-file and use auth::r
         [2]
         $ zkctl acl set /a world:anyone:r && zkctl set /a y
         zkctl: set_data /a: [..]
@@ -417,10 +417,10 @@ fn further_clients_of_a_session_have_the_login_of_addauth() {
         $ printf '%s\n' 'addauth digest ops:word' 'setquota -n 5 /a' 'listquota --format {limit} /a' 'delquota /a' | zkctl batch | grep .
         5
         $ printf '%s\n' 'addauth digest ops:word' 'bench --each -d 10ms -n 1 /a' | zkctl batch >/dev/null
-        $ printf '%s\n' 'addauth digest ops:word' connect 'get /a' | zkctl batch
-        zkctl: line 3: [..]not authorized[..]
+        $ printf '%s\n' 'addauth digest ops:word' close connect 'get /a' | zkctl batch
+        zkctl: line 4: [..]not authorized[..]
         [7]
-        $ printf '%s\n' 'addauth digest ops:word' connect 'bench --each -d 10ms /a' | zkctl batch
+        $ printf '%s\n' 'addauth digest ops:word' close connect 'bench --each -d 10ms /a' | zkctl batch
         zkctl: line 3: [..]not authorized[..]
         [7]
         $ printf 'addauth digest ops:word\ncp zk://%s/a /b\n' $ZKCTL_CONNECT | zkctl batch 2>&1 | grep -c 'not authorized'

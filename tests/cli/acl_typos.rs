@@ -108,7 +108,7 @@ fn error_in_an_acl_file_names_its_line() {
         zkctl: in/zknode.acl: expected scheme:id:permissions [..] (line 4)
         zkctl: in/zknode.acl: expected "NAME": ACL (line 4)
         zkctl: in/zknode.acl: expected scheme:id:permissions [..] (line 4)
-        zkctl: in/zknode.acl: digest:ops needs the hash of a password; [..] (line 4); --exact takes it as it is
+        zkctl: in/zknode.acl: a digest entry needs the hash of a password; [..] (line 4); --exact takes it as it is
         zkctl: in/zknode.acl: the ACL can be read as [..] (line 4); --exact takes it as it is
         "#,
     );

@@ -31,12 +31,12 @@ fn trap_for_a_second_sigterm_finishes_the_clean_up_and_reports_no_success() {
 }
 
 #[test]
-fn exit_code_0_deletes_the_item_also_after_a_signal() {
+fn exit_code_0_after_a_signal_keeps_the_item() {
     let main = r#"
         zkctl queue put /q item
         zkctl queue take /q -c "trap 'exit 0' TERM; sh -c ': >ready; exec sleep 300'" & signal TERM
         zkctl queue take -n /q; echo $?"#;
-    check(Stdin::Null, main, "0\n1");
+    check(Stdin::Null, main, "143\nitem0");
 }
 
 #[test]

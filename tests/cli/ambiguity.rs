@@ -34,7 +34,7 @@ fn location_of_cp_is_no_relative_path() {
         staging:
         web:8080
         $ cd $TMP; mkdir backup; zkctl mirror /web:8080 backup/
-        zkctl: backup/: write @backup/ for the directory, or /backup for the node
+        error: backup/: [..]; write backup if you mean that node, or @backup/ for a local directory
         [2]
         "#,
     );
@@ -51,42 +51,30 @@ fn line_and_command_exclude_each_other() {
 }
 
 #[test]
-fn forgotten_or_misplaced_prefix_gets_a_note() {
+fn forgotten_or_misplaced_prefix_is_pointed_out() {
     Terminal::new().shows(
         r#"
-        $ zkctl set -c /a 1; mkdir $TMP/{1,2}; for to in 1 1/ 2/today; do zkctl mirror /a $TMP/$to 2>&1 | sed -n 1p; done
+        $ zkctl set -c /a 1; mkdir $TMP/{1,2}; for to in 1 2/today; do zkctl mirror /a $TMP/$to 2>&1 | sed -n 1p; done
         zkctl: [..]/1: this is a node, so no file is written; write @[..]/1/ for the directory
-        zkctl: [..]/1: this is a node, [..]
         zkctl: [..]/2/today: this is a node, [..]
-        $ cd $TMP; for to in $TMP/1 $TMP/2/zk/ /dev/zk/ new/; do zkctl mirror -q /a $to; zkctl mirror -q /a $to; done 2>&1 | grep -c 'no file is written'
-        8
-        $ zkctl export /a | zkctl import - @out/
-        zkctl: @out/: taken as the node /@out; only cp and mirror write to an @DIRECTORY/
-        zkctl: /@out: 1 created, 0 changed, 0 deleted
-        $ zkctl set -c zk:security.json 1 && zkctl create @file
-        zkctl: zk:security.json: taken as the node /zk:security.json; a path needs no zk: before it
-        zkctl: @file: taken as the node /@file; [..]
-        /@file
+        $ zkctl export /a | zkctl import - @out
+        zkctl: @out: only cp and mirror write to an @DIRECTORY/; write /@out for a node with this name
+        [2]
+        $ zkctl set -c zk:security.json 1; zkctl create @file
+        zkctl: zk:security.json: a path needs no zk: before it; write /zk:security.json for a node with this name
+        zkctl: @file: only cp and mirror [..]
+        [2]
         "#,
     );
 }
 
 #[test]
-fn acl_option_is_stored_as_data_and_gets_a_note() {
+fn acl_is_given_as_the_refusal_advises() {
     Terminal::new().shows(
         r#"
-        $ zkctl create /a --acl=world:anyone:r && zkctl get -n /a && zkctl acl get /a
-        zkctl: --acl is not an option, and is stored as data; write `create PATH '' ACL`
-        /a
-        --acl=world:anyone:r
-        world:anyone:cdrwa
-        $ zkctl create /b --acl world:anyone:r && zkctl get -n /b
-        zkctl: --acl is not an option, [..]
-        /b
-        --acl
-        $ for how in batch txn; do echo "create /$how --acl=world:anyone:r" | zkctl $how >/dev/null; done
-        zkctl: --acl is not an option, [..]
-        zkctl: --acl is not an option, [..]
+        $ zkctl create /a --acl=world:anyone:r
+        error: --acl is not an option; write `create PATH DATA ACL`, or to store it, put -- before it
+        [2]
         $ zkctl create /advised '' world:anyone:r && zkctl acl get /advised
         /advised
         world:anyone:r
@@ -112,7 +100,7 @@ fn empty_pipe_and_wildcard_get_a_note() {
 fn node_named_like_a_top_level_directory_gets_no_note() {
     Terminal::new().shows(
         r#"
-        $ zkctl set -c /a 1; zkctl cp -q /a /dev/app; zkctl cp -q /a /etc; echo 'cp -q a new/' | zkctl batch
+        $ zkctl set -c /a 1; zkctl cp -q /a /dev/app; zkctl cp -q /a /etc; echo 'cp -q a new' | zkctl batch
         "#,
     );
 }
@@ -121,7 +109,7 @@ fn node_named_like_a_top_level_directory_gets_no_note() {
 fn target_with_a_prefix_gets_no_note() {
     Terminal::new().shows(
         r#"
-        $ zkctl set -c /a 1; zkctl mirror -q /a zk:/usr/lib/app; zkctl cp -q /a zk:$TMP/
+        $ zkctl set -c /a 1; zkctl mirror -q /a zk:/usr/lib/app; zkctl cp -q /a zk:$TMP
         $ zkctl mv -q zk:/usr/lib/app zk:/usr/lib/other; zkctl ls /usr/lib
         other
         "#,

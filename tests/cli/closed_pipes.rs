@@ -256,6 +256,7 @@ fn batch_of_which_only_printing_lines_are_left_ends_with_0() {
             "
             $ {NODES}; unread zkctl batch s && cat s | unread zkctl batch && zkctl exists /a/b
             $ yes ls / | unread zkctl batch
+            [141]
             "
         ),
     );

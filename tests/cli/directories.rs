@@ -231,14 +231,19 @@ fn directory_without_a_selected_file_deletes_nothing() {
 }
 
 #[test]
-fn subdirectory_without_a_selected_file_is_a_node() {
+fn subdirectory_without_a_selected_file_deletes_nothing() {
     for (content, options) in [("", ""), ("touch in/sub/.gitkeep;", "--exclude .gitkeep")] {
         Terminal::new().shows(&format!(
             "
             $ cd $TMP; zkctl set -c /t/a 1; zkctl set -c /t/sub/b 2; mkdir -p in/sub
-            $ cd $TMP; {content} zkctl mirror -y @in /t {options} 2>/dev/null; zkctl ls -R /t
-            /t
-            /t/sub
+            $ cd $TMP; {content} zkctl mirror -y @in /t {options} 2>/dev/null; echo $?; zkctl ls -R /t | xargs
+            2
+            /t /t/a /t/sub /t/sub/b
+            $ cd $TMP; touch in/key; zkctl mirror -qy @in /t {options}; zkctl ls -R /t | xargs
+            zkctl: /t/sub/b: not deleted, since in/sub has no file; add an empty zknode.data there, or --allow-incomplete
+            /t /t/key /t/sub /t/sub/b
+            $ cd $TMP; touch in/sub/zknode.data; zkctl mirror -qy @in /t {options}; zkctl ls -R /t | xargs
+            /t /t/key /t/sub
             "
         ));
     }
@@ -308,6 +313,8 @@ fn incomplete_directory_is_named_by_each_command() {
         $ cd $TMP; mkdir -p half/a; touch half/a/{x,zknode.incomplete}; zkctl cp -r @half /one
         zkctl: [..]/half/a/zknode.incomplete: the directory is incomplete: a copy to it has not finished
         zkctl: /one: 3 created, 0 changed, 0 deleted
+        zkctl: /one: nodes may be missing, since the source is incomplete; --allow-incomplete accepts that
+        [2]
         $ cd $TMP; (zkctl mirror -n @half /two; zkctl mirror @half /two; zkctl diff @half /two; zkctl diff /two @half; zkctl mirror @half /) 2>&1 | grep -c zknode.incomplete
         5
         "#,

@@ -203,10 +203,10 @@ fn advice_names_options_instead_of_rust_types() {
 fn help_of_lock_begins_with_an_example_and_has_the_details_after_the_options() {
     Terminal::new().shows(
         "
-        $ zkctl lock --help | grep -oE '^(Examples:|Options:|Without --kill-all, this work)'
+        $ zkctl lock --help | grep -oE '^(Examples:|Options:|Start a service)'
         Examples:
         Options:
-        Without --kill-all, this work
+        Start a service
         ",
     );
 }

@@ -43,7 +43,7 @@ fn clean_up_may_outlast_the_session_timeout_while_the_server_answers() {
 #[test]
 fn signals_are_passed_on_during_the_clean_up() {
     let terminal = Terminal::new();
-    let clean_up = r#"trap "echo again; exit" TERM; kill -TERM $zkctl; sleep 60 & wait"#;
+    let clean_up = r#"trap "echo again; exit" TERM; sleep 1; kill -TERM $zkctl; sleep 60 & wait"#;
     let line = line(&terminal, "lock --kill-after 1h /l", clean_up);
     terminal.shows(&format!("$ {line}\nagain\n[143]"));
 }

@@ -109,7 +109,7 @@ fn work_that_does_not_end_gets_sigterm_and_is_named() {
     let main = "zkctl lock --kill-all --kill-after 100ms /l -c 'sleep 300 &
             until grep -q sleep /proc/$!/comm; do :; done; echo $! >pid' 2>&1 | sed s/$(
             until [ -s pid ]; do sleep .05; done; cat pid)/N/";
-    check(main, "zkctl: the command has exited, so --kill-all has signalled sleep (pid N)");
+    check(main, "zkctl: the command has exited, so zkctl has signalled sleep (pid N)");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn zkctl_ends_what_it_can_find_if_the_subreaper_is_killed() {
         zkctl lock --kill-all /l -c 'setsid -f sh work daemon; env -i sh work cleared & sh work last &
             until [ $(ls started | wc -l) = 3 ]; do sleep .05; done; kill -KILL $PPID; sleep 300' 2>&1
         echo $? $(flock -n alive echo ended)";
-    let note = "zkctl: the helper process of --kill-all was killed, [..] may have missed [..]";
+    let note = "zkctl: the helper process was killed, [..] may have missed [..]";
     check_without_terminal(main, &format!("{note}\n137 ended"));
 }
 
@@ -192,7 +192,7 @@ END
         zkctl lock --kill-all --kill-after 100ms /l -c 'exec 9>alive; flock 9; setsid python3 threads.py &
             until grep -q "^State:.Z" /proc/$!/status; do sleep .05; done' 2>&1
         echo $? $(flock -n alive echo ended)"#;
-    let note = "zkctl: the command has exited, so --kill-all has signalled python3 (pid [..])";
+    let note = "zkctl: the command has exited, so zkctl has signalled python3 (pid [..])";
     Home::new(main).shows(&Terminal::new(), "", Stdin::Null, &format!("{note}\n0 ended"));
 }
 
@@ -211,11 +211,11 @@ fn process_that_zkctl_may_not_signal_is_named_and_awaited_only_if_it_is_the_firs
         echo $?; cat notes"#
     );
     let expected = "\
-zkctl: --kill-all could not end sleep (pid [..]), which zkctl may not signal
+zkctl: could not end sleep (pid [..]), which zkctl may not signal
 3
 last
 124
-zkctl: --kill-all could not end sh (pid [..], which zkctl may not signal
+zkctl: could not end sh (pid [..], which zkctl may not signal
 zkctl: /l: lost[..]";
     Home::new(&main).shows(&Terminal::new(), "", Stdin::Null, expected);
 }

@@ -112,13 +112,13 @@ fn source_stays_until_its_counter_is_carried_over() {
     );
 }
 
-/// Returns a proxy that replaces /old/a before the first frame of this operation. Both nodes have
+/// Returns a proxy that replaces /old/a before the nth frame of this operation. Both nodes have
 /// the version 0.
-fn replacing_proxy(terminal: &Terminal, way: Way, operation: i32) -> Proxy {
+fn replacing_proxy(terminal: &Terminal, way: Way, operation: i32, nth: usize) -> Proxy {
     terminal.shows("$ zkctl create -p /old/a first\n/old/a");
     let proxy = Proxy::start(terminal.chroot.server().address());
     let mut replace = terminal.command("zkctl rm /old/a && zkctl create /old/a second");
-    proxy.before(way, Pick::Op(operation), 1, move || {
+    proxy.before(way, Pick::Op(operation), nth, move || {
         assert!(replace.output().expect("a shell").status.success());
     });
     proxy
@@ -127,7 +127,7 @@ fn replacing_proxy(terminal: &Terminal, way: Way, operation: i32) -> Proxy {
 #[test]
 fn small_move_spares_a_node_that_was_deleted_and_created_again() {
     let terminal = Terminal::new();
-    let proxy = replacing_proxy(&terminal, Way::ToClient, op::GET_ACL);
+    let proxy = replacing_proxy(&terminal, Way::ToClient, op::GET_ACL, 1);
     let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
     terminal.shows(&format!(
         "
@@ -145,7 +145,8 @@ fn small_move_spares_a_node_that_was_deleted_and_created_again() {
 #[test]
 fn large_move_spares_a_node_that_was_replaced_while_it_deleted_others() {
     let terminal = Terminal::new();
-    let proxy = replacing_proxy(&terminal, Way::ToServer, op::MULTI);
+    // Four transactions let the server catch up.
+    let proxy = replacing_proxy(&terminal, Way::ToServer, op::MULTI, 5);
     let source = format!("zk://{}{}/old", proxy.connect_string(), terminal.chroot.path());
     terminal.shows(&format!(
         "
@@ -166,7 +167,8 @@ fn move_disturbed_by(line: &str) -> Terminal {
     let terminal = Terminal::new();
     let proxy = Proxy::start(terminal.chroot.server().address());
     let mut other = terminal.command(line);
-    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, move || {
+    // Two transactions let the server catch up.
+    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 3, move || {
         other.output().expect("a shell");
     });
     let target = format!("zk://{}{}/new", proxy.connect_string(), terminal.chroot.path());

@@ -32,7 +32,8 @@ fn export_is_whole_if_the_servers_refuse_merged_reads() {
 fn export_merges_the_reads_of_small_nodes_only() {
     let terminal = Terminal::new();
     terminal.shows(
-        "$ printf 'set -c /app/a/%s small\\n' {1..400} | zkctl batch -k; head -c 200000 /dev/zero >$TMP/large
+        "
+        $ printf 'set -c /app/a/%s small\\n' {1..400} | zkctl batch -k; head -c 200000 /dev/zero >$TMP/large
         $ printf \"set -c /app/b/%s @$TMP/large\\n\" {1..64} | zkctl batch -k",
     );
     let proxy = Proxy::start(terminal.chroot.server().address());

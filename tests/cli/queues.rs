@@ -102,7 +102,7 @@ fn item_that_was_lost_meanwhile_is_reported() {
         zkctl: /q: lost, and the command was stopped: somebody has deleted its node
         [124]
         $ zkctl queue put /q item; zkctl queue take /q -c 'zkctl rm -r /q/taken --yes'
-        zkctl: /q/entries/[..]: lost, so that others get it too, although the command has succeeded
+        zkctl: /q[..]: lost, [..]
         [124]
         $ zkctl queue take --newline /q
         item

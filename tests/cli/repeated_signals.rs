@@ -19,7 +19,8 @@ fn stalled_import(terminal: &Terminal) -> (Child, Proxy) {
         r#"$ (echo '{"path":"/s","acl":"world:anyone:ra"}'; seq -f '{"path":"/s/%05.0f"}' 30000) >$TMP/s"#,
     );
     let (proxy, connect) = proxy_for(terminal);
-    proxy.once(Way::ToClient, Pick::Op(op::MULTI), 1, Act::Hold);
+    // The first transaction lets the server catch up.
+    proxy.once(Way::ToClient, Pick::Op(op::MULTI), 2, Act::Hold);
     let mut command = terminal.command("exec zkctl import $TMP/s");
     let import = command.env("ZKCTL_CONNECT", connect).stderr(Stdio::null()).spawn();
     proxy.wait_caught(1);

@@ -15,10 +15,10 @@ const MESSAGE: &str =
     "zkctl: there is a new session; the ephemeral nodes of the old one are gone\n";
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Expires the session that has created /mine, and waits until its client has the next one.
+/// Expires the session that exists, and waits until its client has the next one.
 fn expire(server: &Ensemble) {
-    let node = eventually_some("the node exists", PATIENCE, || server.node("/mine"));
-    server.expire(node.stat.ephemeral_owner).expect("the session lives");
+    let session = eventually_some("there is a session", PATIENCE, || server.sessions().pop());
+    server.expire(session.id).expect("the session lives");
     eventually("there is a new session", PATIENCE, || !server.sessions().is_empty());
 }
 
@@ -34,7 +34,7 @@ fn messages_of(command: &str, count: usize) -> String {
     let mut zkctl = zkctl.spawn().expect("a shell");
     let mut script = zkctl.stdin.take().expect("piped");
     for done in 1..=count {
-        script.write_all(b"create -e /mine x\n").expect("it reads");
+        script.write_all(b"create -s /zookeeper/mine x\n").expect("it reads");
         eventually("the line has ended", PATIENCE, || {
             fs::read_to_string(&out).expect("our own file").matches("/mine").count() == done
         });
@@ -58,6 +58,26 @@ fn script_goes_on_and_reports_each_new_session_once() {
 }
 
 #[test]
+fn script_ends_with_the_session_of_its_ephemeral_node() {
+    for command in ["batch", "batch -k", "shell", "zkcli"] {
+        let server = Server::start().expect("a port");
+        let terminal = Terminal::on(server.connect_string());
+        let mut zkctl = terminal.command(&format!("exec zkctl {command} 2>/dev/null"));
+        let mut zkctl =
+            zkctl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a shell");
+        let mut script = zkctl.stdin.take().expect("piped");
+        script.write_all(b"create -e /mine\n").expect("it reads");
+        let mut stdout = BufReader::new(zkctl.stdout.take().expect("piped"));
+        stdout.read_line(&mut String::new()).expect("the path");
+        expire(&server);
+        script.write_all(b"create /later\n").expect("it reads");
+        drop(script);
+        assert_eq!(zkctl.wait().expect("our own child").code(), Some(9), "{command}");
+        assert!(server.node("/later").is_none(), "{command}");
+    }
+}
+
+#[test]
 fn nested_scripts_report_their_new_session_once() {
     assert_eq!(messages_of("batch outer", 1), MESSAGE);
 }
@@ -72,7 +92,7 @@ fn message_costs_no_line_if_the_reader_of_stdout_has_left() {
     let mut zkctl = zkctl.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a shell");
     let mut script = zkctl.stdin.take().expect("piped");
     let mut stderr = zkctl.stderr.take().expect("piped");
-    script.write_all(b"get /text\ncreate -e /mine\nget /missing\n").expect("it reads");
+    script.write_all(b"get /text\ncreate /mine\nget /missing\n").expect("it reads");
     // The last line's failure shows that the script waits for more lines.
     let mut failure = String::new();
     BufReader::new(&mut stderr).read_line(&mut failure).expect("text");
@@ -117,7 +137,8 @@ fn first_session_after_a_read_only_server_is_not_reported_but_its_expiry_is() {
 fn connect_is_not_reported_as_an_expiry() {
     Terminal::new().shows(
         r#"
-        $ for kind in batch 'batch -k' shell zkcli; do printf "sync /\nconnect $ZKCTL_CONNECT\nsync /\nconnect\nsync /\n" | zkctl $kind; done
+        $ for kind in batch 'batch -k' shell zkcli; do printf "sync /\nconnect $ZKCTL_CONNECT\nsync /\nclose\nconnect\nsync /\n" | zkctl $kind 2>&1 | grep -c "new session"; done | xargs
+        0 0 0 0
         "#,
     );
 }

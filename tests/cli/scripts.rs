@@ -21,7 +21,7 @@ fn lines_are_commands_in_one_session() {
         a
         {"path":"/a"}
         zkctl: line 4: unrecognized subcommand 'lx'
-        [3]
+        [2]
         $ echo 'get "/a' | zkctl batch
         zkctl: line 1: a quote has no end
         [2]

@@ -115,7 +115,7 @@ fn paused_job_goes_on_if_the_lock_has_survived_and_is_paused_at_the_next_stop_to
 #[ignore = "takes long; use scripts/test"]
 fn job_that_has_exited_before_its_pause_counts_if_the_lock_has_survived() {
     let main = "
-        hold 'sh loop & until [ -e exit ]; do sleep .05; done; exit 3' lock --on-suspend pause /l
+        hold 'setsid -f sh loop; until [ -e exit ]; do sleep .05; done; exit 3' lock --on-suspend pause /l
         stop $zkctl; touch exit; server down; sleep 9; server up; resume; state";
     check_with_restart(main, "3\nworks");
 }
@@ -138,7 +138,7 @@ fn rest_of_a_script_that_a_signal_has_ended_is_killed() {
 #[ignore = "takes long; use scripts/test"]
 fn daemon_of_a_script_that_has_exited_is_spared_unless_all_must_end() {
     let main = "
-        hold 'sh loop & until [ -e exit ]; do sleep .05; done' lock --kill-after 1h $flags /l
+        hold 'setsid -f sh loop; until [ -e exit ]; do sleep .05; done' lock --kill-after 1h $flags /l
         stop $zkctl; touch exit; next_holder; resume; sleep .5; state";
     thread::scope(|scope| {
         scope.spawn(|| check(&[KILL_ALL], main, "ended\n124\nended"));
@@ -153,8 +153,8 @@ fn daemon_is_spared_if_the_node_is_deleted_after_the_exit() {
     let main = "
         for round in {1..10}; do
             rm -f pid exit go
-            hold 'sh loop & until [ -e exit ]; do sleep .05; done' lock /l
-            stop $zkctl; touch exit; await 'has_state $(<first) Z'; zkctl rm /l/$(zkctl ls /l)
+            hold 'setsid -f sh loop; until [ -e exit ]; do sleep .05; done' lock /l
+            stop $zkctl; touch exit; await '[ ! -e /proc/$(<first) ]'; zkctl rm /l/$(zkctl ls /l)
             resume >/dev/null; sleep .1; state; touch go; flock alive true
         done | uniq";
     check(&[DEFAULT], main, "works");

@@ -82,7 +82,13 @@ impl Terminal {
         command.args(["-c", line]).env_clear().env("PATH", path).env("HOME", "/nonexistent");
         command.env("ZKCTL_CONNECT", &self.connect);
         command.env("TMP", &self.directory).env("TMPDIR", &self.directory);
+        command.env("XDG_STATE_HOME", self.state_directory());
         command
+    }
+
+    /// Beside `$TMP`, which tests list.
+    fn state_directory(&self) -> PathBuf {
+        self.directory.with_extension("state")
     }
 }
 
@@ -90,6 +96,7 @@ impl Drop for Terminal {
     fn drop(&mut self) {
         // It only takes space if it stays.
         let _ = fs::remove_dir_all(&self.directory);
+        let _ = fs::remove_dir_all(self.state_directory());
     }
 }
 

@@ -37,16 +37,21 @@ run() {
     cd $(mktemp -d); mkdir started survivors; cp ../work .; ln -s $(type -p timeout) gtimeout
     exec 8>gate; flock 8
     timeout 300 sh work unrelated &
-    event=$1 zkctl "${@:2}" -- sh ../job >/dev/null
+    event=$1 bash -c 'zkctl=$$ exec zkctl "$@"' - "${@:2}" -- sh ../job >/dev/null
     code=$?
-    # Only the watchdog may end the steps after zkctl has ended.
-    [ "$1" != 'kill -KILL $PPID' ] || flock -w 30 steps true
+    # Only the helper process may end the steps after zkctl has ended.
+    [ "$1" != 'kill -KILL $zkctl' ] || flock -w 30 steps true
     flock -u 8; flock all true
     echo $code $(ls survivors)
 }
 "#;
 
-const SURVIVORS: &str = "daemon daemon-under-timeout group-daemon step-of-daemon unrelated";
+/// With /proc, a process group of its own makes no daemon.
+fn survivors(launcher: &str) -> String {
+    let in_groups =
+        if launcher.contains("ZKCTL_TEST_PS") { "group-daemon step-of-daemon " } else { "" };
+    format!("daemon daemon-under-timeout {in_groups}unrelated")
+}
 
 const WITHOUT_TERMINAL: &str = "setsid -w bash $TMP/main";
 const ON_TERMINAL: &str = r"script -qec 'bash $TMP/main' /dev/null </dev/null | tr -d '\r'";
@@ -78,7 +83,9 @@ fn check_everywhere(main: &str, expected: &str) {
 
 fn check_event(event: &str, exit_code: u8) {
     let main = format!("run '{event}' lock --kill-after 100ms /l");
-    check_everywhere(&main, &format!("{exit_code} {SURVIVORS}"));
+    with_each_launcher(|launcher| {
+        check(&Terminal::new(), launcher, &main, &format!("{exit_code} {}", survivors(launcher)));
+    });
 }
 
 #[test]
@@ -93,7 +100,7 @@ fn only_steps_end_when_zkctl_gets_sigterm() {
 
 #[test]
 fn only_steps_end_when_zkctl_is_killed() {
-    check_event("kill -KILL $PPID", 137);
+    check_event("kill -KILL $zkctl", 137);
 }
 
 #[test]
@@ -115,7 +122,7 @@ fn only_steps_end_in_an_outage() {
                 eventually("all steps run", Duration::from_secs(60), || ready.exists());
                 proxy.black_hole();
             });
-            check(&terminal, launcher, &main, &format!("124 {SURVIVORS}"));
+            check(&terminal, launcher, &main, &format!("124 {}", survivors(launcher)));
         });
     });
 }
@@ -128,7 +135,8 @@ fn elect_queue_take_and_watch_end_the_steps_too() {
         run 'zkctl rm $ZKCTL_LOCK_NODE' elect /e
         run 'kill -TERM $PPID' queue take --kill-after 100ms /q
         run 'zkctl set /w new' watch --restart /w";
-    let expected = format!("124 {SURVIVORS}\n143 {SURVIVORS}\n0 {SURVIVORS}");
+    let survivors = survivors(WITHOUT_TERMINAL);
+    let expected = format!("124 {survivors}\n143 {survivors}\n0 {survivors}");
     check(&Terminal::new(), WITHOUT_TERMINAL, main, &expected);
 }
 
@@ -146,12 +154,14 @@ fn step_handles_sigterm_while_the_lock_is_held() {
 }
 
 #[test]
-fn background_step_survives_a_normal_exit() {
+fn background_step_survives_a_normal_exit_without_proc() {
     let main = "
         mkdir started survivors; exec 8>gate; flock 8
         zkctl lock /l -c 'timeout 300 sh work step & until [ -e started/step ]; do sleep .1; done'
         flock -u 8; flock all ls survivors";
-    check_everywhere(main, "step");
+    for launcher in [WITHOUT_TERMINAL, ON_TERMINAL] {
+        check(&Terminal::new(), &format!("ZKCTL_TEST_PS=/bin/ps {launcher}"), main, "step");
+    }
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn servers_are_asked_at_their_ports_for_tls() {
         "
         $ {SET_CONFIG} '{member}' {options}
         $ zkctl {options} config -c
-        localhost:{tls}
+        zks://localhost:{tls}
         $ zkctl {options} status --all --format '{{server}} {{mode}}'
         localhost:{tls} standalone
         $ zkctl {options} owner 0x12 --format '{{session_id}}'

@@ -28,8 +28,8 @@ fn export_has_all_that_import_needs() {
         r#"
         $ zkctl export /a | tee $TMP/a.json
         {"path":"/a","data":"one","counter":3,"format":1,"has_acls":true}
-        {"path":"/a/b","data":"two","acl":"world:anyone:r,ip:127.0.0.1:cdrwa","counter":1}
-        {"path":"/a/b/c","data":""}
+        {"path":"/a/b","data":"two","acl":"world:anyone:r,ip:127.0.0.1:cdrwa","counter":1,"inherit_acl":true}
+        {"path":"/a/b/c","data":"","acl":"world:anyone:cdrwa"}
         {"path":"/a/b-1","data":"say \"hi\""}
         {"path":"/a/bin","data_b64":"/wA=","count":5}
         $ zkctl import $TMP/a.json /x/y && zkctl diff /a /x/y && zkctl export /x/y | sed 's:/x/y:/a:' | diff $TMP/a.json - && zkctl acl get /x/y/b
@@ -57,10 +57,10 @@ fn nodes_below_one_that_may_only_be_read_are_copied() {
         /a/d
         $ zkctl cp -r /a /x/y && zkctl export /x/y
         zkctl: /x/y: 4 created, 0 changed, 0 deleted
-        {"path":"/x/y","data":"","acl":"world:anyone:r","counter":2,"format":1,"has_acls":true}
+        {"path":"/x/y","data":"","acl":"world:anyone:r","counter":2,"format":1,"has_acls":true,"inherit_acl":true}
         {"path":"/x/y/b","data":"","acl":"world:anyone:r","counter":1}
-        {"path":"/x/y/b/c","data":""}
-        {"path":"/x/y/d","data":"","count":4}
+        {"path":"/x/y/b/c","data":"","acl":"world:anyone:cdrwa"}
+        {"path":"/x/y/d","data":"","acl":"world:anyone:cdrwa","count":4}
         $ zkctl create /x/y/e
         zkctl: create /x/y/e: [..]
         [7]
@@ -234,7 +234,7 @@ const LARGE_TREE: &str = r#"awk 'BEGIN {
     print "{\"path\":\"/t\",\"data\":\"\",\"counter\":9999,\"format\":1,\"has_acls\":true}"
     for (n = 10000; n < 19999; n++) {
         acl = sprintf("ip:127.0.0.1:cdrwa,ip:10.0.%d.%d:r", n / 250, n % 250)
-        printf "{\"path\":\"/t/%d\",\"data\":\"%d\",\"acl\":\"%s\"%s}\n", n, n, acl, n < 19998 ? "" : ",\"count\":10000"
+        printf "{\"path\":\"/t/%d\",\"data\":\"%d\",\"acl\":\"%s\"%s,\"inherit_acl\":true}\n", n, n, acl, n < 19998 ? "" : ",\"count\":10000"
     }
 }' > $TMP/tree"#;
 

@@ -151,7 +151,7 @@ fn edited_data_is_written_after_a_question() {
 
     screen.press("e");
     screen.shows_part("write 8 bytes to /app/db/host?");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("/app/db/host has version 1 now");
     screen.shows_part("││server-1 ");
     terminal.shows("$ zkctl get -n /app/db/host\nserver-1");
@@ -161,7 +161,7 @@ fn edited_data_is_written_after_a_question() {
     screen.press("e");
     screen.shows_part("write 8 bytes to /app/db/host?");
     terminal.shows("$ zkctl set /app/db/host zk4");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("somebody else has changed the node: its version differs; your text is in");
     terminal.shows("$ zkctl get -n /app/db/host; cat $TMP/zkctl-*\nzk4\nserver-3");
 }
@@ -176,7 +176,7 @@ fn editor_spares_a_node_that_was_deleted_and_created_again() {
     screen.press("e");
     screen.shows_part("write 4 bytes to /a?");
     terminal.shows("$ zkctl rm /a; zkctl create /a theirs\n/a");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("somebody else has deleted the node and created it again; your text is in");
     terminal.shows("$ zkctl get -n /a; cat $TMP/zkctl-*\ntheirs\nmine");
 }
@@ -195,7 +195,7 @@ fn editor_gets_all_keys() {
     screen.shows("type a word");
     screen.press("a b c Enter");
     screen.shows_part("write 3 bytes to /app/db/host?");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("││abc ");
 }
 
@@ -207,12 +207,12 @@ fn nodes_are_created_and_deleted_after_a_question() {
     screen.shows_part("▸ db 1");
     screen.press("n x Enter");
     screen.shows_part("create /app/x?");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("created /app/x");
     screen.shows_part("    x ");
     screen.press("Down d");
     screen.shows_part("delete /app/db, its 1 child, and all below them?");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("deleted 2 nodes");
     screen.press("Down d");
     screen.shows_part("delete /app/motd?");
@@ -253,7 +253,7 @@ fn writes_nothing(option: &str) {
         &format!("EDITOR='sed -i s/zk/x/' zkctl ui /app/db/host {option}"),
     );
     screen.shows_part("││zk1 ");
-    screen.press("e y d y n x Enter y v");
+    screen.press("e C-y d C-y n x Enter C-y v");
     screen.shows(
         "
         ...
@@ -313,7 +313,7 @@ fn pane_counts_new_children_and_an_edit_still_fails_after_another_write() {
     screen.shows_part("write 8 bytes to /app/db/host?");
     terminal.shows("$ zkctl set /app/db/host zk2 && zkctl set -c /app/db/host/b x");
     screen.shows_part("││children 2,");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("somebody else has changed the node: its version differs");
     terminal.shows("$ zkctl get -n /app/db/host\nzk2");
 }

@@ -178,7 +178,7 @@ fn bracketed_paste_is_off_in_the_editor_and_on_again_afterwards() {
     screen.shows_part("waiting");
     screen.paste_text("plain\n");
     screen.shows_part(" bytes to /app/db/host?");
-    screen.press("y");
+    screen.press("C-y");
     screen.shows_part("has version 1 now");
     screen.paste_text("study");
     screen.shows_part(IGNORED);

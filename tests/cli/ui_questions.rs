@@ -36,7 +36,7 @@ fn await_nodes(terminal: &Terminal, nodes: &str) {
 
 #[test]
 #[ignore = "needs tmux; use scripts/test"]
-fn root_of_the_view_and_subtrees_below_the_top_need_a_capital_y() {
+fn only_ctrl_y_answers_with_yes() {
     for (root, path, left) in [
         ("/", "/", "/\n"),
         ("/", "/app", "/\n/leaf\n"),
@@ -46,29 +46,9 @@ fn root_of_the_view_and_subtrees_below_the_top_need_a_capital_y() {
         let terminal = terminal();
         let screen = select(&terminal, root, "Down", path);
         screen.press("b o d y");
-        screen.shows_part("nothing was written; this needs a capital Y");
+        screen.shows_part("Ctrl-Y yes, not y alone");
         terminal.shows("$ zkctl get -n /app/db/host\nzk1");
-
-        screen.press("d");
-        screen.shows_part("capital Y yes");
-        screen.press("Y");
-        await_nodes(&terminal, left);
-    }
-}
-
-#[test]
-#[ignore = "needs tmux; use scripts/test"]
-fn deeper_subtrees_and_nodes_without_children_take_a_small_y() {
-    for (root, keys, path, left) in [
-        ("/app", "Down", "/app/db", "/\n/app\n/leaf\n"),
-        ("/", "End", "/leaf", "/\n/app\n/app/db\n/app/db/host\n"),
-        ("/app/db/host", "", "/app/db/host", "/\n/app\n/app/db\n/leaf\n"),
-    ] {
-        let terminal = terminal();
-        let screen = select(&terminal, root, keys, path);
-        screen.press("d");
-        screen.shows_part("\ny yes");
-        screen.press("y");
+        screen.press("C-y");
         await_nodes(&terminal, left);
     }
 }

@@ -42,8 +42,8 @@ fn sizes_may_have_a_unit() {
         error: invalid value '100000G' for '--size <BYTES>': expected a size [..]
         ...
         [2]
-        $ zkctl find /a --size 2G
-        error: invalid value '2G' for '--size <BYTES>': expected a size [..]
+        $ zkctl find /a --size 4G
+        error: invalid value '4G' for '--size <BYTES>': expected a size [..]
         ...
         [2]
         ",

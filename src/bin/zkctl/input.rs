@@ -31,7 +31,8 @@ pub(crate) struct DataArgs {
     ///
     /// Without this, zkctl reads the file or stdin byte by byte as it is, and refuses more than
     /// 64 MiB, or than --max-buffer if that is larger. A request may have 1 MiB by default. It also
-    /// refuses data that is close to an option, such as --no-write, unless -- stands before it.
+    /// refuses data that looks like an option, such as --no-write or -t30s, or that is an ACL in
+    /// `create`, unless -- stands before it.
     #[arg(long)]
     literal: bool,
 }
@@ -44,7 +45,11 @@ impl DataArgs {
             _ if self.is_stdin(argument) => {
                 let taken = "the data cannot come from stdin, which is being read already; \
                              --literal takes it as it is typed";
-                read_all("stdin", text_file::stdin().map_err(|_| Failure::usage(taken))?, limit)?
+                read_all(
+                    "stdin",
+                    crate::stdin::open().map_err(|_| Failure::usage(taken).ending_script())?,
+                    limit,
+                )?
             }
             Some(name) if !self.literal => {
                 let file = File::open(text_file::expand(name));
@@ -86,7 +91,7 @@ fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Fail
 
 /// Returns the stdin for a child process: zkctl's stdin, unless it holds the rest of a script.
 pub(crate) fn child_stdin() -> Stdio {
-    if io::stdin().is_terminal() || text_file::stdin().is_ok() {
+    if io::stdin().is_terminal() || crate::stdin::open().is_ok() {
         Stdio::inherit()
     } else {
         Stdio::null()

@@ -123,10 +123,11 @@ impl ChangeWatch {
         with_acls: bool,
     ) -> Result<Vec<Arc<str>>, Error> {
         // A round needs a last reply.
+        let reads_acls = with_acls && !paths.is_empty();
         if paths.is_empty() {
             paths.push(self.root.as_str().into());
         }
-        for path in paths.iter().filter(|_| with_acls) {
+        for path in paths.iter().filter(|_| reads_acls) {
             let (changes, path) = (Arc::clone(&self.changes), Arc::clone(path));
             self.client.submit_with(op::GetAcl::new(path.to_string()), move |reply| {
                 changes.lock().acls.insert(path, reply);

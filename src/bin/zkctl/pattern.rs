@@ -1,6 +1,7 @@
 //! The patterns of `--exclude`: names and paths with wildcards, as in `.gitignore`.
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::str::FromStr;
 
 use crate::glob::Glob;
@@ -166,52 +167,97 @@ fn names(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !name.is_empty())
 }
 
-/// The patterns of one command line, and which of them have matched a node.
-pub(crate) struct Patterns(Vec<Argument>);
+/// Finds the patterns that match a path. Literal names and paths, of which there may be thousands, are
+/// looked up, and only the others are tried.
+#[derive(Clone, Default)]
+pub(crate) struct PatternSet {
+    /// The positions of the literal patterns, by their names, or by their paths with a slash in front.
+    literal: HashMap<String, Vec<usize>>,
+    others: Vec<(usize, Pattern)>,
+}
 
-struct Argument {
-    pattern: Pattern,
-    whole_paths: Vec<Pattern>,
-    has_matched: Cell<bool>,
+impl<'a> FromIterator<&'a Pattern> for PatternSet {
+    fn from_iter<I: IntoIterator<Item = &'a Pattern>>(patterns: I) -> Self {
+        fn literal(segment: &Segment) -> Option<&str> {
+            let Segment::Name { glob: Glob::Literal(name), .. } = segment else { return None };
+            Some(name)
+        }
+        let mut set = Self::default();
+        for (at, pattern) in patterns.into_iter().enumerate() {
+            let key = match pattern.segments.as_slice() {
+                [Segment::AnyDepth, name] => literal(name).map(str::to_owned),
+                path => path.iter().map(|name| Some(format!("/{}", literal(name)?))).collect(),
+            };
+            match key {
+                Some(key) => set.literal.entry(key).or_default().push(at),
+                None => set.others.push((at, pattern.clone())),
+            }
+        }
+        set
+    }
+}
+
+impl PatternSet {
+    /// Returns the positions of the patterns that match this path, such as `/a/b`, or a node above it.
+    pub(crate) fn matching(&self, path: &str) -> impl Iterator<Item = usize> {
+        let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
+        let keys = ends.filter_map(|end| path.get(..end)).chain(names(path));
+        let keys = keys.take_while(|_| !self.literal.is_empty());
+        let others = self.others.iter().filter(|(_, pattern)| pattern.matches(path));
+        keys.filter_map(|key| self.literal.get(key))
+            .flatten()
+            .copied()
+            .chain(others.map(|(at, _)| *at))
+    }
+
+    pub(crate) fn matches(&self, path: &str) -> bool {
+        self.matching(path).next().is_some()
+    }
+}
+
+/// The patterns of one command line, and which of them have matched a node.
+pub(crate) struct Patterns {
+    arguments: Vec<(Pattern, Cell<bool>)>,
+    /// All meanings of the arguments, each with the position of its argument.
+    meanings: Vec<(usize, Pattern)>,
+    set: PatternSet,
 }
 
 impl Patterns {
     /// `roots` are the paths of the subtrees, for patterns that are whole paths.
     pub(crate) fn new(patterns: Vec<Pattern>, roots: &[&str]) -> Self {
-        let argument = |pattern: Pattern| Argument {
-            whole_paths: pattern.as_whole_path(roots),
-            pattern,
-            has_matched: Cell::new(false),
-        };
-        Self(patterns.into_iter().map(argument).collect())
+        let mut meanings = Vec::new();
+        for (at, pattern) in patterns.iter().enumerate() {
+            meanings.push((at, pattern.clone()));
+            meanings.extend(pattern.as_whole_path(roots).into_iter().map(|whole| (at, whole)));
+        }
+        Self {
+            arguments: patterns.into_iter().map(|pattern| (pattern, Cell::new(false))).collect(),
+            set: meanings.iter().map(|(_, meaning)| meaning).collect(),
+            meanings,
+        }
     }
 
     /// Whether a pattern matches this path below the roots, such as `/a/b`, or a node above it.
     pub(crate) fn excludes(&self, path: &str) -> bool {
-        let mut is_excluded = false;
-        for Argument { pattern, whole_paths, has_matched } in &self.0 {
-            if pattern.matches(path) || whole_paths.iter().any(|whole| whole.matches(path)) {
-                has_matched.set(true);
-                is_excluded = true;
-            }
-        }
-        is_excluded
+        let argument = |at: usize| self.arguments.get(self.meanings.get(at)?.0);
+        let matching = self.set.matching(path).filter_map(argument);
+        matching.map(|(_, has_matched)| has_matched.set(true)).count() > 0
     }
 
     /// Returns all meanings of the patterns, which match what [`excludes`](Self::excludes) does.
-    pub(crate) fn meanings(&self) -> Vec<Pattern> {
-        let whole_paths = self.0.iter().flat_map(|argument| &argument.whole_paths);
-        self.iter().chain(whole_paths).cloned().collect()
+    pub(crate) fn meanings(&self) -> PatternSet {
+        self.meanings.iter().map(|(_, meaning)| meaning).collect()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Pattern> {
-        self.0.iter().map(|argument| &argument.pattern)
+        self.arguments.iter().map(|(pattern, _)| pattern)
     }
 
     /// Returns the texts of the patterns that have matched no path.
     pub(crate) fn unmatched(&self) -> Vec<&str> {
-        let unmatched = self.0.iter().filter(|argument| !argument.has_matched.get());
-        unmatched.map(|argument| argument.pattern.text()).collect()
+        let unmatched = self.arguments.iter().filter(|(_, has_matched)| !has_matched.get());
+        unmatched.map(|(pattern, _)| pattern.text()).collect()
     }
 }
 

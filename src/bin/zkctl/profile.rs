@@ -26,7 +26,7 @@ use toml::{Spanned, Value};
 
 use crate::failure::Failure;
 use crate::text_file;
-use crate::units::{buffer_size, duration};
+use crate::units::{buffer_size, check_comma, duration_with_any_comma};
 
 /// The settings of one ensemble. They are named like the options.
 #[derive(Deserialize, Default, Clone, Debug)]
@@ -165,7 +165,11 @@ impl Profiles {
         chosen.find_files(&path).map_err(|name| problem(None, &format!("{name} is empty")))?;
         let parsed = |time: &Option<Spanned<Time>>| {
             let parse = |time: &Spanned<Time>| {
-                duration(&time.get_ref().0).map_err(|why| problem(Some(time.span()), &why))
+                if check_comma(&time.get_ref().0).is_err() {
+                    problem(Some(time.span()), &"the comma is taken as a decimal mark").report();
+                }
+                duration_with_any_comma(&time.get_ref().0)
+                    .map_err(|why| problem(Some(time.span()), &why))
             };
             time.as_ref().map(parse).transpose()
         };
@@ -189,8 +193,8 @@ impl Profiles {
 }
 
 impl Profile {
-    /// Expands `~`. A relative path that does not exist in the working directory is resolved beside
-    /// `config`. Fails with the name of a setting that is empty.
+    /// Expands `~`. A relative path is resolved beside `config`, unless the file is only in the
+    /// working directory. Fails with the name of a setting that is empty.
     fn find_files(&mut self, config: &Path) -> Result<(), &'static str> {
         let Self { auth_file, ca, cert, key, client_configuration, jaas, .. } = self;
         let is_empty = |file: &mut PathBuf| file.as_os_str().is_empty();
@@ -213,8 +217,9 @@ impl Profile {
                 return Err(name);
             }
             *file = text_file::expand(&*file);
-            if !file.exists() {
-                *file = config.parent().unwrap_or(config).join(&*file);
+            let beside = config.parent().unwrap_or(config).join(&*file);
+            if beside.exists() || !file.exists() {
+                *file = beside;
             }
         }
         Ok(())

@@ -14,6 +14,8 @@ pub(crate) struct Entry {
     pub(crate) data: Vec<u8>,
     /// `None` if the node may not be read, and the server refuses its `Stat` too.
     pub(crate) stat: Option<Stat>,
+    /// If false, the nodes below it are not visited.
+    pub(crate) is_readable: bool,
 }
 
 /// Calls `visit` for each node of a subtree, down to this many levels below its root.
@@ -30,7 +32,7 @@ pub(crate) fn for_each(
     for node in client.walk(root).max_depth(levels.unwrap_or(usize::MAX)) {
         let error = match node {
             Ok((path, data, stat)) => {
-                visit(Entry { path, data, stat: Some(stat) })?;
+                visit(Entry { path, data, stat: Some(stat), is_readable: true })?;
                 continue;
             }
             Err(error) => error,
@@ -41,7 +43,7 @@ pub(crate) fn for_each(
             Err(error) if is_private(&error) => None,
             stat => stat?,
         };
-        visit(Entry { path: path.to_owned(), data: Vec::new(), stat })?;
+        visit(Entry { path: path.to_owned(), data: Vec::new(), stat, is_readable: false })?;
         context.report(&error.into())?;
     }
     Ok(())

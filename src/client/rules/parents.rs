@@ -20,8 +20,12 @@ pub(crate) struct PathModes {
 /// The nodes of a path that are still to be created.
 #[derive(Debug)]
 pub(crate) struct ParentWalk {
-    /// A stack: the node on top is created next.
-    missing_nodes: Vec<MissingNode>,
+    /// The node that is created next.
+    next: Option<MissingNode>,
+    /// The nodes that follow it, the deepest first. Their paths are starts of `path` or of `chroot`,
+    /// so they are kept as lengths.
+    later: Vec<(usize, bool, bool)>,
+    path: String,
     /// The handle's chroot, or "/" if it has none.
     chroot: String,
     modes: PathModes,
@@ -73,7 +77,9 @@ impl ParentWalk {
     ) -> Self {
         let leaf = MissingNode { path: path.to_owned(), is_absolute: false, is_leaf: true };
         Self {
-            missing_nodes: vec![leaf],
+            next: Some(leaf),
+            later: Vec::new(),
+            path: path.to_owned(),
             chroot: chroot.to_owned(),
             modes,
             default_mode,
@@ -82,7 +88,7 @@ impl ParentWalk {
     }
 
     pub(crate) fn next_step(&self) -> ParentStep<'_> {
-        let Some(node) = self.missing_nodes.last() else { return ParentStep::Done };
+        let Some(node) = self.next.as_ref() else { return ParentStep::Done };
         if self.no_auth_error.is_some() {
             return ParentStep::Exists(node);
         }
@@ -99,7 +105,7 @@ impl ParentWalk {
 
     /// Handles the reply to a create. Fails if the path cannot be created.
     pub(crate) fn after_create(&mut self, reply: Result<()>) -> Result<()> {
-        let Some(node) = self.missing_nodes.pop() else { return Ok(()) };
+        let Some(node) = self.pop() else { return Ok(()) };
         let Err(error) = reply else { return Ok(()) };
         let is_implicit_container =
             self.chosen_mode(&node).is_none() && self.default_mode == CreateMode::Container;
@@ -107,21 +113,22 @@ impl ParentWalk {
             (Some(Code::NodeExists), _) => {}
             (Some(Code::NoNode), Some(parent)) => {
                 let parent = MissingNode { path: parent.to_owned(), is_leaf: false, ..node };
-                self.missing_nodes.extend([node, parent]);
+                self.push(node);
+                self.push(parent);
             }
             // The chroot's node is missing, so create it and its ancestors too.
             (Some(Code::NoNode), None) if !node.is_absolute && self.chroot != "/" => {
                 let path = self.chroot.clone();
-                self.missing_nodes.push(MissingNode { path, is_absolute: true, ..node });
+                self.push(MissingNode { path, is_absolute: true, ..node });
             }
             (Some(Code::Unimplemented), _) if is_implicit_container => {
                 self.default_mode = CreateMode::Persistent;
-                self.missing_nodes.push(node);
+                self.push(node);
             }
             // The server checks the parent's ACL before it checks whether the node exists.
             (Some(Code::NoAuth), _) => {
                 self.no_auth_error = Some(error);
-                self.missing_nodes.push(node);
+                self.push(node);
             }
             _ => return Err(error),
         }
@@ -133,10 +140,23 @@ impl ParentWalk {
         match self.no_auth_error.take() {
             Some(no_auth_error) if !exists => Err(no_auth_error),
             _ => {
-                self.missing_nodes.pop();
+                self.pop();
                 Ok(())
             }
         }
+    }
+
+    fn push(&mut self, node: MissingNode) {
+        let later = self.next.replace(node);
+        self.later.extend(later.map(|node| (node.path.len(), node.is_absolute, node.is_leaf)));
+    }
+
+    fn pop(&mut self) -> Option<MissingNode> {
+        let following = self.later.pop().map(|(len, is_absolute, is_leaf)| {
+            let whole = if is_absolute { &self.chroot } else { &self.path };
+            MissingNode { path: whole.get(..len).unwrap_or(whole).to_owned(), is_absolute, is_leaf }
+        });
+        std::mem::replace(&mut self.next, following)
     }
 
     fn chosen_mode(&self, node: &MissingNode) -> Option<CreateMode> {

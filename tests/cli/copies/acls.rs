@@ -46,7 +46,7 @@ fn acl_that_cannot_be_restored_is_named_and_restored_by_the_next_run() {
     terminal.shows(&format!(
         "
         $ LAST=world:anyone:r; {SECRET}; zkctl -z {connect} import $TMP/s
-        zkctl: /s: may be open to this machine; run the command again, or set its ACL ip:10.1.1.1:cdrwa,world:anyone:a
+        zkctl: /s: may still let the copy's login do everything; run the command again, or set its ACL ip:10.1.1.1:cdrwa,world:anyone:a
         zkctl: set_acl /s: [..]
         [125]
         $ zkctl import $TMP/s && zkctl acl get /s
@@ -66,7 +66,8 @@ fn interrupted_import_restores_the_acls() {
     ));
     let (proxy, connect) = proxy_for(&terminal);
     let ((reached, is_reached), (signalled, is_signalled)) = (channel(), channel::<()>());
-    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, move || {
+    // The first transaction lets the server catch up.
+    proxy.before(Way::ToClient, Pick::Op(op::MULTI), 2, move || {
         reached.send(()).expect("the test waits");
         is_signalled.recv().expect_err("nothing is sent");
     });
@@ -115,7 +116,7 @@ fn password_in_place_of_its_hash_is_refused_unless_a_node_has_it() {
     Terminal::new().shows(
         r#"
         $ cd $TMP; mkdir in; touch in/x; echo digest:ops:pw:cdrwa,world:anyone:cdrwa >in/zknode.acl; zkctl cp -r @in /a; zkctl ls /
-        zkctl: in/zknode.acl: digest:ops needs the hash of a password; [..]; --exact takes it as it is
+        zkctl: in/zknode.acl: a digest entry needs the hash of a password; [..]; --exact takes it as it is
         $ cd $TMP; zkctl cp -r --exact @in /a && zkctl export /a | zkctl import - /b && zkctl diff /a /b
         zkctl: /a: 2 created, 0 changed, 0 deleted
         zkctl: /b: 2 created, 0 changed, 0 deleted
@@ -182,7 +183,7 @@ fn acl_is_not_widened_for_the_super_user() {
 
 #[test]
 #[ignore = "needs IPv6 on loopback; use scripts/test"]
-fn refused_entry_for_an_ipv6_address_is_named() {
+fn restore_over_ipv6_works_on_a_server_that_refuses_such_addresses() {
     let address = SocketAddr::from((Ipv6Addr::LOCALHOST, 0));
     let server = Ensemble::builder().release(Release::V3_8_0).addresses([address]).start();
     let server = server.expect("a port of ::1");
@@ -190,12 +191,7 @@ fn refused_entry_for_an_ipv6_address_is_named() {
         "
         $ {OWNED}
         $ zkctl import $TMP/own /back
-        zkctl: create /back: [..]; the copy has added ip:0:0:0:0:0:0:0:1:cdrwa to the ACL for its own writes, and older servers refuse IPv6 addresses: connect over IPv4, or log in as a user whom the ACL allows to write, or as the super user
-        zkctl: /back: 0 created, 0 changed, 0 deleted
-        [125]
-        $ zkctl create /old && zkctl cp -rf @$TMP/own /old 2>&1 | grep set_acl
-        /old
-        zkctl: set_acl /old: [..]; the copy has added ip:0:0:0:0:0:0:0:1:cdrwa [..]
+        zkctl: /back: 2 created, 0 changed, 0 deleted
         "
     ));
 }

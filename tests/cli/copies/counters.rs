@@ -48,7 +48,7 @@ fn steps_are_bounded_and_never_taken_twice() {
         zkctl: /a: 2 created, 0 changed, 0 deleted, 1 sequence counter advanced
         "#,
     );
-    proxy.once(Way::ToClient, Pick::Op(op::MULTI), 2, Act::LoseAndCut);
+    proxy.once(Way::ToClient, Pick::Op(op::MULTI), 3, Act::LoseAndCut);
     terminal.shows(&format!(
         "
         $ zkctl -z {connect} import $TMP/a && zkctl create -s /a/n- && zkctl create -s /a/b/n- && zkctl ls /a
@@ -117,7 +117,7 @@ fn advice_has_the_sum_of_the_steps() {
         r#"
         $ printf '{"path":"/a","counter":8,"format":1}\n{"path":"/a/b","counter":7,"count":2}\n' > $TMP/a
         $ for options in '13 -n' '14 -n' 5 14; do zkctl import $TMP/a --counter-steps $options; done 2>&1 | grep -E 'all$|advanced'
-        zkctl: /a: a sequence counter would stay behind; --counter-steps 14 advances all
+        zkctl: /a: a sequence counter may stay behind; --counter-steps 14 advances all
         zkctl: a second run with --counter-steps 14 advances all
         zkctl: /a: 0 created, 0 changed, 0 deleted, 2 sequence counters advanced
         "#,

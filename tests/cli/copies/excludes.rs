@@ -141,14 +141,14 @@ fn excluded_subtree_is_not_read_whole() {
     terminal.shows(
         r#"$ (echo '{"path":"/t"}'; seq -f '{"path":"/t/big/%g"}' 6000; echo '{"path":"/t/z"}') | zkctl import - 2>/dev/null"#,
     );
-    // The second run has only the stored pattern, which takes effect after the read-ahead.
-    for (options, max_reads) in [("--exclude big", 3), ("", 5000)] {
+    // The second run has only the stored pattern.
+    for options in ["--exclude big", ""] {
         let (proxy, connect) = proxy_for(&terminal);
         terminal.shows(&format!(
             "$ zkctl -z {connect} cp -r /t @$TMP/out/ {options} 2>/dev/null && rm $TMP/out/z"
         ));
         let reads = proxy.counts().to_server.ops[&op::GET_ACL];
-        assert!((3..=max_reads).contains(&reads), "{options}: {reads}");
+        assert_eq!(reads, 3, "{options}");
     }
 }
 

@@ -27,6 +27,8 @@ fn nothing_is_deleted_by_an_incomplete_export() {
         $ head -3 $TMP/all | zkctl import - /new
         zkctl: stdin: the export is incomplete: it has failed, or was cut off
         zkctl: /new: 3 created, 0 changed, 0 deleted, 1 sequence counter advanced
+        zkctl: /new: nodes may be missing, since the source is incomplete; --allow-incomplete accepts that
+        [2]
         $ head -3 $TMP/all | zkctl mirror -y --allow-incomplete - /to 2>&1 | tail -1
         zkctl: /to: 0 created, 0 changed, 3 deleted
         ",
@@ -104,7 +106,7 @@ fn file_is_checked_before_the_first_write() {
         zkctl: stdin: line 4: the path contains a character that ZooKeeper forbids
         zkctl: stdin: line 4: /b is not below /a, and no line has a node above both
         zkctl: stdin: line 4: this zkctl reads the format 1, not 2
-        zkctl: stdin: line 4: digest:me needs the hash of a password; [..]; --exact takes it as it is
+        zkctl: stdin: line 4: a digest entry needs the hash of a password; [..]; --exact takes it as it is
         zkctl: stdin: line 4: a counter is at most 2147483647
         zkctl: stdin: line 4: data_b64: [..]
         zkctl: stdin: line 4: the line is cut off, or continues on the next; [..]
@@ -126,7 +128,7 @@ fn long_pipe_is_kept_in_a_temporary_file() {
         $ cat $TMP/a | zkctl diff - @$TMP/a 2> /dev/null; ls $TMP
         a
         $ cat $TMP/a | TMPDIR=$TMP/none zkctl import -
-        zkctl: a copy of the pipe in [..]/none ($TMPDIR): No such file or directory (os error 2)
+        zkctl: a temporary file in [..]/none ($TMPDIR): No such file or directory (os error 2)
         [125]
         "#,
     );
@@ -150,17 +152,19 @@ fn file_that_shrinks_after_its_check_deletes_nothing() {
 }
 
 #[test]
-fn file_without_marks_is_restored_whole_with_exact() {
+fn exact_erases_data_but_opens_no_node_by_a_file_without_acls() {
     Terminal::new().shows(
         r#"
         $ printf '{"path":"/a","data":""}\n{"path":"/a/null"}\n{"path":"/a/open","data":"x"}\n' > $TMP/old
         $ for restore in "import -f $TMP/old" "cp -rf @$TMP/old /a" "mirror @$TMP/old /a"; do zkctl set -c /a/null later; zkctl set -c /a/open x; zkctl acl set /a/open world:anyone:rwa; zkctl $restore --exact 2>&1 | tail -1; done
-        zkctl: /a: 0 created, 2 changed, 0 deleted
-        zkctl: /a: 0 created, 2 changed, 0 deleted
-        zkctl: /a: 0 created, 2 changed, 0 deleted
+        zkctl: /a: 0 created, 1 changed, 0 deleted
+        zkctl: /a: 0 created, 1 changed, 0 deleted
+        zkctl: /a: 0 created, 1 changed, 0 deleted
         $ zkctl export /a | tail -2
         {"path":"/a/null","data":null}
-        {"path":"/a/open","data":"x","count":3}
+        {"path":"/a/open","data":"x","acl":"world:anyone:rwa","count":3,"inherit_acl":true}
+        $ echo '{"path":"/a/z","acl":"world:anyone:r"}' >>$TMP/old; zkctl import -qf --exact $TMP/old 2>/dev/null; zkctl acl get /a/open
+        world:anyone:cdrwa
         "#,
     );
 }

@@ -109,7 +109,8 @@ fn node_that_gets_a_child_meanwhile_is_not_deleted() {
     terminal.shows("$ zkctl rm -r /from/b");
     let (proxy, connect) = proxy_for(&terminal);
     let (server, top) = (terminal.chroot.server(), terminal.chroot.path().to_owned());
-    proxy.before(Way::ToServer, Pick::Op(op::MULTI), 1, move || {
+    // Two transactions let the server catch up.
+    proxy.before(Way::ToServer, Pick::Op(op::MULTI), 3, move || {
         server.raw().create(&format!("{top}/to/b/late"), b"", 0).expect("a new node");
     });
     Terminal::on(connect).shows(

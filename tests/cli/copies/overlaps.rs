@@ -181,7 +181,8 @@ fn source_that_is_behind_is_copied_if_writes_to_it_are_forbidden() {
         kept
         "
     ));
-    assert_eq!(transactions(&proxy), 2);
+    // In each run, one looks for an overlap, and one lets the server catch up.
+    assert_eq!(transactions(&proxy), 4);
 }
 
 #[test]

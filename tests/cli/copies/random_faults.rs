@@ -146,12 +146,17 @@ impl Case<'_> {
     /// Each node has the ACL of the source, or still its old ACL and its old data.
     fn check_acls(&self, source: &Tree, old: &Tree, copy: &Tree) {
         for (path, node) in &copy.0 {
-            let mut acl = node.acl.clone();
-            if self.fault == Fault::Signal("KILL") {
-                acl.retain(|entry| *entry != Acl::ip("127.0.0.1", Permissions::ALL));
-            }
-            let is_new = source.0.get(path).is_some_and(|new| new.acl == acl);
-            let is_old = old.0.get(path).is_some_and(|old| old.acl == acl && old.data == node.data);
+            let is_owners = |entry: &Acl| {
+                entry.id.starts_with("owner:") && entry.permissions == Permissions::ALL
+            };
+            let has = |acl: &[Acl]| match node.acl.split_last() {
+                Some((last, rest)) if rest == acl => {
+                    self.fault == Fault::Signal("KILL") && is_owners(last)
+                }
+                _ => node.acl == acl,
+            };
+            let is_new = source.0.get(path).is_some_and(|new| has(&new.acl));
+            let is_old = old.0.get(path).is_some_and(|old| has(&old.acl) && old.data == node.data);
             assert!(is_new || is_old, "{path:?} is {node:?}");
         }
     }
@@ -167,7 +172,7 @@ impl Case<'_> {
         let (pick, nth) = match dice.u8(..4) {
             0 => (Pick::Op(op::GET_ACL), dice.usize(1..6)),
             1 => (Pick::Op(op::SET_ACL), dice.usize(1..8)),
-            2 => (Pick::Op(op::MULTI), dice.usize(1..5)),
+            2 => (Pick::Op(op::MULTI), dice.usize(1..7)),
             _ => (Pick::Op(op::GET_DATA), dice.usize(1..12)),
         };
         eprintln!("{line}: {:?} at {pick:?} number {nth}", self.fault);

@@ -120,7 +120,8 @@ impl Case {
         let mut kill = self.terminal.command("kill -KILL $(cat $TMP/pid)");
         let client = self.client.clone();
         let deleted = self.draw_paths();
-        proxy.before(Way::ToClient, Pick::Op(op::MULTI), 1, move || {
+        // Two transactions let the server catch up.
+        proxy.before(Way::ToClient, Pick::Op(op::MULTI), 3, move || {
             if is_killed {
                 kill.status().expect("a shell");
             }

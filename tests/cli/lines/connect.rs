@@ -57,7 +57,7 @@ fn exit_code_is_2_also_after_an_earlier_failure() {
 
 #[test]
 fn script_goes_on_after_other_mistakes_and_after_the_help_of_connect() {
-    for line in ["ls --wrong", "connect --help", "get connect a b --wrong", "connected a b"] {
+    for line in ["ls --wrong", "connect --help", "get connect a b --wrong"] {
         for kind in KINDS {
             terminal_with_script(line)
                 .shows(&format!("$ zkctl {kind} <$TMP/script &>/dev/null; zkctl ls /\nbefore"));

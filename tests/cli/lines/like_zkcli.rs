@@ -136,7 +136,7 @@ fn delete_and_deleteall_refuse_the_paths_that_zkcli_refuses() {
         zkctl: /app/.: the path must not have . or .. as a name, as in zkCli.sh
         zkctl: app: the path must begin with /, as in zkCli.sh
         [2]
-        $ zkctl delete /app/b/c /app/b/; for how in batch txn shell; do echo delete /app/b/c/ | zkctl $how; done
+        $ zkctl delete /app/b/; for how in batch txn shell; do echo delete /app/b/c/ | zkctl $how; done
         zkctl: /app/b/: the path must not end with /, as in zkCli.sh
         zkctl: line 1: /app/b/c/: the path must not end with /, as in zkCli.sh
         zkctl: line 1: /app/b/c/: the path must not end with /, as in zkCli.sh
@@ -145,7 +145,7 @@ fn delete_and_deleteall_refuse_the_paths_that_zkcli_refuses() {
         $ printf 'cd /app\ndeleteall b/\ndelete b/c\n' | zkctl shell
         zkctl: line 2: /app/b/: the path must not end with /, as in zkCli.sh
         [2]
-        $ zkctl rm /app/b/ && zkctl rm -r /app/ && zkctl ls /
+        $ zkctl rm /app/b && zkctl rm -r /app && zkctl ls /
         ",
     );
 }
@@ -155,7 +155,7 @@ fn delete_takes_a_relative_path() {
     Terminal::new().shows(
         r"
         $ printf 'create -p /app/%s\n' a b c d e f tmp | zkctl batch > /dev/null
-        $ zkctl delete app/a ./app/b && echo 'delete app/c' | zkctl batch && echo 'delete app/d' | zkctl txn
+        $ zkctl delete app/a && zkctl delete ./app/b && echo 'delete app/c' | zkctl batch && echo 'delete app/d' | zkctl txn
         rm /app/d
         $ printf 'cd /app/tmp\ndelete ../e\n' | zkctl shell
         $ zkctl delete -r app/$EMPTY; echo 'delete app//f' | zkctl txn
@@ -179,7 +179,7 @@ fn deleteall_refuses_the_root_of_the_servers() {
         "
         $ zkctl create -p /a/b && zkctl deleteall /$EMPTY
         /a/b
-        zkctl: deleteall does not delete all nodes; `rm -r /` does
+        zkctl: deleteall does not delete all nodes; `rm -r --no-preserve-root /` does
         [2]
         $ zkctl -z $ZKCTL_CONNECT/a deleteall / && zkctl ls -R /a
         /a

@@ -158,11 +158,11 @@ fn line_cannot_read_the_stdin_of_its_script() {
         zkctl: line 1: the data cannot come from stdin, [..]
         zkctl: line 1: the data cannot come from stdin, [..]
         [2]
-        $ printf '%s\n' txn batch shell 'queue put /q @/dev/stdin' | timeout 20 zkctl batch -k
+        $ for line in txn batch shell 'queue put /q @/dev/stdin'; do echo $line | timeout 20 zkctl batch -k; done
         zkctl: line 1: stdin cannot be read here, [..]
-        zkctl: line 2: stdin cannot be read here, [..]
-        zkctl: line 3: stdin cannot be read here, [..]
-        zkctl: line 4: the data cannot come from stdin, [..]
+        zkctl: line 1: stdin cannot be read here, [..]
+        zkctl: line 1: stdin cannot be read here, [..]
+        zkctl: line 1: the data cannot come from stdin, [..]
         [2]
         $ printf 'set / -\nget /\n' >$TMP/script; echo data | zkctl batch $TMP/script
         data

@@ -12,7 +12,7 @@ fn each_connection_uses_the_properties_of_a_pipe() {
     let properties = "zookeeper.client.secure=true\n\
         zookeeper.ssl.trustStore.location=ca\nzookeeper.ssl.keyStore.location=both\n";
     write(&terminal, "properties", properties);
-    write(&terminal, "script", "whoami\nconnect\nwhoami\n");
+    write(&terminal, "script", "whoami\nclose\nconnect\nwhoami\n");
     write(&terminal, CONFIG, "[profile.p]\nclient_configuration = '/dev/stdin'");
     for line in [
         "zkctl --client-configuration <(cat properties) batch script",

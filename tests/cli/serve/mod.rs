@@ -242,7 +242,7 @@ fn empty_variable_for_the_command_is_refused() {
     Terminal::new().shows(
         "
         $ timeout 60 zkctl serve --listen 0 -- $EMPTY
-        zkctl: no command follows --; without --, the server runs until a signal ends it
+        error: no command follows --; to run none, leave out the --
         [2]
         $ zkctl serve -- echo --
         zkctl: serving on [..]

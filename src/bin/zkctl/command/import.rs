@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::mistakes::note_prefix;
+use crate::mistakes::check_prefix;
 use crate::transfer::{
     CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, SourceArgs, copy,
 };
@@ -84,8 +84,8 @@ impl Import {
             }
             source => source?,
         };
+        self.path.as_deref().map_or(Ok(()), |path| check_prefix(context, path))?;
         let root = self.path.unwrap_or_else(|| source.root().to_owned());
-        note_prefix(context, &root)?;
         let target = Location::Here(root).target(context)?;
         copy(context, &*source, &*target, self.selection, rules).map(drop)
     }

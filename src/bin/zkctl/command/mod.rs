@@ -152,7 +152,7 @@ impl Command {
     /// Returns the command if it sends exactly one request, so that a script can pipeline it.
     pub(crate) fn as_request(&self) -> Option<&dyn Submit> {
         match self {
-            Self::Create(create) if !create.parents => Some(create),
+            Self::Create(create) if !create.parents && !create.ephemeral => Some(create),
             Self::Delete(delete) if delete.rm.is_one_request() => Some(delete),
             Self::Get(get) => Some(get),
             Self::Ls(ls) if !ls.recursive => Some(ls),

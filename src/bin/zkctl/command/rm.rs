@@ -37,6 +37,10 @@ pub(crate) struct Rm {
     #[arg(short, long)]
     yes: bool,
 
+    /// Allow -r for the root, also for that of a chroot
+    #[arg(long)]
+    no_preserve_root: bool,
+
     /// A subtree with more nodes is large
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
     max_nodes: usize,
@@ -52,6 +56,7 @@ impl Rm {
             force: false,
             dry_run: false,
             yes: true,
+            no_preserve_root: true,
             max_nodes: 0,
         }
     }
@@ -60,14 +65,8 @@ impl Rm {
     /// path is the version, as in ZooKeeper 3.4.
     pub(crate) fn for_zkcli(&self) -> Result<Self, Failure> {
         let mut rm = self.clone();
-        if rm.version.is_none() && !rm.recursive {
-            if let [_, last] = rm.paths.as_slice() {
-                rm.version = last.parse().ok();
-                if rm.version.is_some() {
-                    rm.paths.truncate(1);
-                }
-            }
-        }
+        rm.version = rm.version.or_else(|| rm.paths.get(1)?.parse().ok());
+        rm.paths.truncate(1);
         rm.paths.iter().try_for_each(|path| check_delete_path(path))?;
         Ok(rm)
     }
@@ -77,6 +76,12 @@ impl Rm {
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        let has_root = self.paths.iter().any(|path| context.path(path) == "/");
+        if has_root && self.recursive && !self.dry_run && !self.no_preserve_root {
+            return Err(Failure::usage(
+                "this would delete all nodes; add --no-preserve-root to do it",
+            ));
+        }
         let client = context.client()?;
         for path in &self.paths {
             match self.delete(context, client, &context.path(path)) {

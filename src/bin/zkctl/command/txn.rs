@@ -7,6 +7,7 @@ use super::rm::check_delete_path;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::{DataArgs, max_data};
+use crate::mistakes::Origin;
 use crate::script;
 use crate::text_file::Lines;
 
@@ -70,8 +71,10 @@ impl Txn {
         let mut file = Lines::open(&self.file)?;
         let limit = max_data(context);
         let texts = read(&mut file, limit)?;
-        let mut transaction = context.client()?.transaction();
-        let mut parser = script::Parser::<Operation>::new();
+        let session = context.client()?.session()?;
+        let mut transaction = session.transaction();
+        let mut has_ephemeral_node = false;
+        let mut parser = script::Parser::<Operation>::new(Origin::Script);
         let mut lines = Vec::new();
         let mut size = 0;
         for (number, text) in texts {
@@ -82,6 +85,7 @@ impl Txn {
             }
             let operation =
                 parser.parse(words).map_err(|error| at_line(script::failure(&error)))?;
+            has_ephemeral_node |= matches!(&operation, Operation::Create(it) if it.ephemeral);
             let added;
             let path = operation.path(context);
             (transaction, added) =
@@ -97,6 +101,9 @@ impl Txn {
             }
             error => error.into(),
         })?;
+        if has_ephemeral_node {
+            context.pin(session.clone());
+        }
         for (result, (_, path)) in results.iter().zip(&lines) {
             let (operation, path, version) = match result {
                 OpResult::Created(created) => ("create", &created.path, None),

@@ -35,6 +35,9 @@ impl AddedLogins {
 /// The schemes that mean the same for all servers. A server's plugins may add others.
 const STANDARD_SCHEMES: [&str; 5] = ["digest", "sasl", "x509", "ip", "ensemble"];
 
+/// Each connection sends all of them first, and each write is checked against all.
+const MAX_LOGINS: usize = 100;
+
 /// Adds the credentials of each line. Messages name the `source`, and never quote a line, which may
 /// hold a password.
 pub(super) fn add(
@@ -43,7 +46,11 @@ pub(super) fn add(
     text: &str,
 ) -> Result<ClientBuilder, Failure> {
     let lines = (1..).zip(text.lines().map(str::trim));
-    for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
+    let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    if lines.clone().count() > MAX_LOGINS {
+        return Err(Failure::usage(format!("{source}: there may be at most {MAX_LOGINS} logins")));
+    }
+    for (number, line) in lines {
         let malformed = || {
             Failure::usage(format!(
                 "{source}: line {number}: credentials must be sasl:USER:PASSWORD, kerberos, or \

@@ -12,6 +12,8 @@ use crate::profile::Profile;
 #[derive(Debug, Default)]
 pub(crate) struct ActiveProfile {
     profile: Profile,
+    /// Whether the user has chosen it, so that it is not only the default.
+    pub(super) is_named: bool,
     /// The profile's servers. If the profile names none, the servers with which the command
     /// started.
     own_servers: String,
@@ -48,7 +50,7 @@ impl ActiveProfile {
                 banned.push(initial_servers.to_owned());
             }
         }
-        Self { profile, own_servers, banned, ..Self::default() }
+        Self { profile, is_named, own_servers, banned, ..Self::default() }
     }
 
     fn has_credentials(&self) -> bool {

@@ -37,6 +37,24 @@ impl FromStr for Location {
         if text.is_empty() {
             return Err("the path is empty".into());
         }
+        let servers = || {
+            // It is refused when it is opened, because clap would quote it.
+            if check_no_credentials(text).is_err() {
+                return Ok(Self::Servers(text.to_owned()));
+            }
+            let (servers, path) = split_servers(text);
+            if path.is_empty() {
+                return Err(format!(
+                    "a path must follow the servers; write {servers}/ for the root"
+                ));
+            }
+            if path.match_indices(',').any(|(at, _)| {
+                path.get(at..).is_some_and(|rest| rest.contains('/') && names_servers(rest))
+            }) {
+                return Err("write all servers before the path, as in zk://ONE,TWO/PATH".into());
+            }
+            Ok(Self::Servers(text.to_owned()))
+        };
         let profile = text.split_once(":/").filter(|(name, _)| !name.contains('/'));
         Ok(match (text.strip_prefix('@'), profile) {
             // As from `@$EMPTY/`.
@@ -48,9 +66,7 @@ impl FromStr for Location {
             }
             (Some(file), _) => Self::File(file.to_owned()),
             _ if text == "-" => Self::File(text.to_owned()),
-            (None, Some(("zk" | "zks", path))) if path.starts_with('/') => {
-                Self::Servers(text.to_owned())
-            }
+            (None, Some(("zk" | "zks", path))) if path.starts_with('/') => servers()?,
             // As Solr's tools write it.
             (None, Some(("zk", path))) => Self::Prefixed(format!("/{path}")),
             (None, Some(("zks", _))) => return Err("write zks://SERVERS/PATH".into()),
@@ -60,7 +76,7 @@ impl FromStr for Location {
             (None, Some((name, path))) => {
                 Self::Profile { name: name.to_owned(), path: format!("/{path}") }
             }
-            (None, None) if names_servers(text) => Self::Servers(text.to_owned()),
+            (None, None) if names_servers(text) => servers()?,
             (None, None) if other_meaning(text).is_some() => Self::Unclear(text.to_owned()),
             (None, None) => Self::Here(text.to_owned()),
         })
@@ -102,19 +118,29 @@ impl Location {
     /// For commands that take only paths: refuses a text that `cp` takes for other servers. A node
     /// may be named HOST:PORT, so that form counts only with ZooKeeper's ports and a path.
     pub(crate) fn check_plain_path(text: &str) -> Result<(), String> {
-        match text.parse() {
-            Ok(Self::Servers(_))
-                if !["://", ":2181/", ":2281/"].iter().any(|it| text.contains(it)) =>
-            {
-                Ok(())
+        let is_plain = !["://", ":2181/", ":2281/"].iter().any(|it| text.contains(it));
+        if is_plain && names_servers(text) { Ok(()) } else { Self::check_current_servers(text) }
+    }
+
+    /// Returns the path of the node as it was typed, unless this is a file or a directory.
+    pub(crate) fn node_path(self) -> Option<String> {
+        match self {
+            Self::Here(path)
+            | Self::Prefixed(path)
+            | Self::Unclear(path)
+            | Self::Profile { path, .. } => Some(path),
+            Self::Servers(text) => {
+                check_no_credentials(&text).ok().map(|()| split_servers(&text).1.to_owned())
             }
-            _ => Self::check_current_servers(text),
+            Self::File(_) | Self::Directory(_) => None,
         }
     }
 
     /// Refuses each text in which `cp` finds servers, and names both readings.
     pub(crate) fn check_current_servers(text: &str) -> Result<(), String> {
-        let other = match text.parse() {
+        let has_servers =
+            text.starts_with("zk://") || text.starts_with("zks://") || names_servers(text);
+        let other = match if has_servers { Ok(Self::Servers(text.into())) } else { text.parse() } {
             Ok(Self::Profile { name, path }) => format!("--profile {name} {path} for the profile"),
             Ok(Self::Servers(_)) => {
                 let (servers, path) = split_servers(text);
@@ -187,24 +213,19 @@ impl Location {
         Ok((source, to.target(context)?))
     }
 
-    /// Points out a target node that looks like a local directory. Only a new node such as
-    /// `backup/`, which a shell has completed, is refused.
+    /// Points out a target node that looks like a local directory.
     fn check_no_directory(&self, context: &Context) -> Result<(), Failure> {
         let Self::Here(path) = self else { return Ok(()) };
         let mut named = Path::new(path).ancestors().filter(|it| it.file_name().is_some());
         let local = named.find(|it| it.is_dir());
         let is_relative = !path.starts_with('/');
-        let is_typed_directory = is_relative && path.ends_with('/') && !context.is_line;
         // One common name proves little: /dev and /app are usual both as nodes and as directories.
         let is_local = local.is_some() && (path.ends_with('/') || named.next().is_some());
         let node = context.path(path);
         let advice = format!("write @{}/ for the directory", path.trim_end_matches('/'));
         let is_new =
             is_relative && local.is_some() && matches!(context.client()?.exists(&node), Ok(None));
-        if is_new && is_typed_directory && local == Some(Path::new(path)) {
-            return Err(Failure::usage(format!("{path}: {advice}, or {node} for the node")));
-        }
-        if is_new || is_local || is_typed_directory {
+        if is_new || is_local {
             context
                 .note(format_args!("{node}: this is a node, so no file is written; {advice}"))?;
         }
@@ -283,7 +304,7 @@ mod tests {
             ("zk://h1,h2:1/a", r#"Servers("zk://h1,h2:1/a")"#),
             ("h1:1,h2:2181/a", r#"Servers("h1:1,h2:2181/a")"#),
             ("h1:1,,h2:1,/a", r#"Servers("h1:1,,h2:1,/a")"#),
-            ("h1:1", r#"Servers("h1:1")"#),
+            ("h1:1/", r#"Servers("h1:1/")"#),
             ("./h1:1/a", r#"Here("./h1:1/a")"#),
             ("staging:/a", r#"Profile { name: "staging", path: "/a" }"#),
             ("@a.json", r#"File("a.json")"#),
@@ -298,7 +319,9 @@ mod tests {
         ] {
             assert_eq!(format!("{:?}", text.parse::<Location>().expect("any text")), expected);
         }
-        for wrong in ["", "@", "@/", "@//", "zks:/a", "file:///a"] {
+        for wrong in
+            ["", "@", "@/", "@//", "zks:/a", "file:///a", "h1:1", "zk://h1", "zk://h1:1/a,h2:1/a"]
+        {
             assert!(wrong.parse::<Location>().is_err(), "{wrong}");
         }
     }

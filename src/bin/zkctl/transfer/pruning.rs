@@ -4,7 +4,7 @@ use std::panic::RefUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::record::is_below;
-use crate::pattern::Pattern;
+use crate::pattern::PatternSet;
 
 /// Takes a path below the root.
 pub(crate) type PathTest = Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSafe>;
@@ -13,20 +13,20 @@ pub(crate) type PathTest = Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSaf
 #[derive(Clone, Default)]
 pub(crate) struct Pruning {
     /// The patterns of the command line, which a reader can apply ahead of the plan.
-    patterns: Arc<[Pattern]>,
+    patterns: Arc<PatternSet>,
     /// The patterns that the target stores, and where it has something. There, an excluded node is
     /// still compared.
-    stored: Option<(Arc<[Pattern]>, PathTest)>,
+    stored: Option<(Arc<PatternSet>, PathTest)>,
     /// The path that the plan has skipped last, for any reason.
     skipped: Arc<Mutex<Option<String>>>,
 }
 
 impl Pruning {
-    pub(super) fn new(patterns: Vec<Pattern>) -> Self {
+    pub(super) fn new(patterns: PatternSet) -> Self {
         Self { patterns: patterns.into(), ..Self::default() }
     }
 
-    pub(super) fn with_stored(self, patterns: Vec<Pattern>, may_have: PathTest) -> Self {
+    pub(super) fn with_stored(self, patterns: PatternSet, may_have: PathTest) -> Self {
         Self { stored: Some((patterns.into(), may_have)), ..self }
     }
 
@@ -38,9 +38,10 @@ impl Pruning {
     pub(super) fn contains(&self, path: &str) -> bool {
         let skipped = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
         skipped.as_ref().is_some_and(|skipped| path == skipped || is_below(path, skipped))
-            || self.patterns.iter().any(|pattern| pattern.matches(path))
-            || self.stored.as_ref().is_some_and(|(patterns, may_have)| {
-                patterns.iter().any(|pattern| pattern.matches(path)) && !may_have(path)
-            })
+            || self.patterns.matches(path)
+            || self
+                .stored
+                .as_ref()
+                .is_some_and(|(patterns, may_have)| patterns.matches(path) && !may_have(path))
     }
 }

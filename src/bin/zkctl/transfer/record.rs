@@ -1,6 +1,7 @@
 //! The one form into which every source and target is read.
 
 use std::cmp::Ordering;
+use std::collections::HashSet;
 use std::time::Duration;
 
 use zookeeper_blocking::{Acl, CreateMode, op};
@@ -127,8 +128,7 @@ impl Record {
 
 /// Whether two ACLs have the same entries. The order means nothing, and servers drop duplicates.
 pub(crate) fn same_entries(one: &[Acl], other: &[Acl]) -> bool {
-    let includes = |all: &[Acl], some: &[Acl]| some.iter().all(|entry| all.contains(entry));
-    one == other || (includes(one, other) && includes(other, one))
+    one == other || HashSet::<&Acl>::from_iter(one) == HashSet::from_iter(other)
 }
 
 /// The order of a walk: a node, everything below it, and then its next sibling.

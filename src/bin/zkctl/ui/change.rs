@@ -3,7 +3,7 @@
 use std::thread;
 
 use crossbeam_channel::Sender;
-use zookeeper_blocking::{Client, CreateMode, Stat, path};
+use zookeeper_blocking::{Client, CreateMode, Stat};
 
 use super::Event;
 use super::cut::keep_end;
@@ -45,16 +45,6 @@ impl PendingWrite {
             Self::Write(draft) => {
                 format!("write {} to {}?", counted(draft.data.len(), "byte"), draft.path)
             }
-        }
-    }
-
-    /// Returns the key that answers the question with yes. The `root` of the view is selected at the
-    /// start, so a word such as "body", typed into the wrong window, must not delete it.
-    pub(super) fn yes_key(&self, root: &str) -> char {
-        let is_top = |path: &str| path == root || path::parent(path) == Some("/");
-        match self {
-            Self::Delete { path, stat } if stat.num_children > 0 && is_top(path) => 'Y',
-            _ => 'y',
         }
     }
 

@@ -78,11 +78,18 @@ impl DirectoryAcls {
 
     fn parse(text: &str, purpose: Purpose) -> Result<Self, String> {
         let mut own = Vec::new();
+        let mut entries = 0;
         let mut exceptions = BTreeMap::new();
         for (number, line) in content_lines(text) {
             match parse_line(line).map_err(|why| at_line(number, &why))? {
                 (Some(name), acl) => _ = exceptions.insert(name, (number, acl)),
-                (None, acl) => own.push((number, acl)),
+                (None, acl) => {
+                    entries += acl.len();
+                    own.push((number, acl));
+                }
+            }
+            if entries > MAX_ENTRIES {
+                return Err(format!("an ACL may have at most {MAX_ENTRIES} entries"));
             }
         }
         // For an open node of ClickHouse Keeper, earlier releases wrote an empty line.
@@ -103,6 +110,9 @@ impl DirectoryAcls {
         Ok(Self { own: Some(own), exceptions })
     }
 }
+
+/// More than fit into a request of the default size.
+const MAX_ENTRIES: usize = 100_000;
 
 /// Returns the name of the child, if the line is an exception, and the ACL.
 fn parse_line(line: &str) -> Result<(Option<String>, Vec<Acl>), String> {

@@ -7,7 +7,7 @@
 use std::cell::{Cell, OnceCell};
 
 use zeroize::Zeroizing;
-use zookeeper_blocking::{Acl, Code, Error, Permissions};
+use zookeeper_blocking::{Acl, Code, Error, Permissions, digest_id};
 
 use super::servers::Ensemble;
 use super::temporary_login::{PasswordFile, USER};
@@ -31,7 +31,7 @@ pub(super) struct Access {
 enum LoginKind {
     Usable,
     Anonymous,
-    /// A `digest` credential without a colon, which an ACL would publish.
+    /// A `digest` credential without a password, which an ACL would publish.
     Weak,
     /// The servers do not tell.
     Unknown,
@@ -187,7 +187,10 @@ impl Access {
 impl Login {
     fn kind(&self) -> LoginKind {
         let is_weak = |(scheme, user): &(String, String)| {
-            scheme == "digest" && self.digests.iter().all(|id| digest_user(id) != user)
+            let without_password = digest_id(user, "");
+            scheme == "digest"
+                && (self.digests.contains(&without_password)
+                    || self.digests.iter().all(|id| digest_user(id) != user))
         };
         if self.identities.iter().any(is_weak) {
             LoginKind::Weak

@@ -7,6 +7,7 @@ use zookeeper_blocking::path;
 use super::line::Line;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::mistakes::MAX_DEPTH;
 use crate::output::counted;
 use crate::progress::Progress;
 use crate::text_file::Lines;
@@ -213,7 +214,6 @@ fn check_path(text: &str) -> Result<(), String> {
     Ok(path::validate(text)?)
 }
 
-const MAX_DEPTH: usize = 10_000;
 const MAX_LINES_WITHOUT_NODE: usize = 1_000_000;
 const MAX_SORTED_BYTES: usize = 512 << 20;
 /// What a record takes beside its text.

@@ -1,0 +1,105 @@
+//! A backup shows one moment, although items move meanwhile.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use zookeeper_blocking::{Client, CreateMode, Version};
+
+use super::proxy_for;
+use crate::support::proxy::{Pick, Way};
+use crate::support::wire::op;
+use crate::terminal::Terminal;
+
+/// The paths of the items, with their data.
+type State = BTreeSet<(String, String)>;
+
+const QUEUES: [&str; 3] = ["/app/a", "/app/m/deep", "/app/z/1/2"];
+
+#[test]
+fn each_export_equals_a_state_that_the_tree_has_had() {
+    let terminal = Terminal::new();
+    let client = Client::connect(&terminal.chroot.connect_string()).expect("a session");
+    QUEUES.iter().for_each(|queue| client.ensure_path(queue).expect("a queue"));
+    let mut items: Vec<_> =
+        (0..60).map(|n| (format!("{}/item-{n}", QUEUES[n % 3]), "0".to_owned())).collect();
+    for (path, data) in &items {
+        client.create(path, data, CreateMode::Persistent).expect("an item");
+    }
+    let is_over = AtomicBool::new(false);
+    let (states, exports) = thread::scope(|scope| {
+        let mover = scope.spawn(|| {
+            let mut dice = fastrand::Rng::with_seed(142);
+            let mut states = HashSet::from([State::from_iter(items.clone())]);
+            for step in (1..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                let n = dice.usize(..items.len());
+                let moved = (format!("{}/item-{n}", QUEUES[dice.usize(..3)]), step.to_string());
+                let from = client.transaction().delete(items[n].0.as_str(), Version::Any);
+                from.create(moved.0.as_str(), moved.1.as_str()).commit().expect("a move");
+                items[n] = moved;
+                states.insert(State::from_iter(items.clone()));
+            }
+            states
+        });
+        let export = |_| terminal.command("zkctl export /app").output();
+        let exports: Vec<_> = (0..10).map(export).collect();
+        is_over.store(true, Ordering::Relaxed);
+        (mover.join().expect("it has ended"), exports)
+    });
+    for export in exports {
+        let export = export.expect("a shell");
+        assert!(export.status.success(), "{export:?}");
+        let text = String::from_utf8(export.stdout).expect("text");
+        let lines =
+            text.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON"));
+        let field =
+            |line: &serde_json::Value, name| line[name].as_str().unwrap_or_default().to_owned();
+        let nodes = lines.map(|line| (field(&line, "path"), field(&line, "data")));
+        let state: State = nodes.filter(|(path, _)| path.contains("item-")).collect();
+        assert!(states.contains(&state) || text.contains("in_doubt"), "{text}");
+    }
+}
+
+/// The item moves from the part that is read last to a part that was read.
+#[test]
+fn item_that_moves_during_the_read_is_copied_once() {
+    for (copy, count) in [
+        ("export /app >$TMP/out", "grep -c the-job $TMP/out"),
+        ("mirror -q /app @$TMP/out/", "grep -r the-job $TMP/out | wc -l"),
+        ("cp -qr /app /copy", "zkctl export /copy | grep -c the-job"),
+    ] {
+        let terminal = Terminal::new();
+        terminal.shows("$ zkctl set -c /app/a x; zkctl set -c /app/z/1/2/item the-job");
+        let (proxy, connect) = proxy_for(&terminal);
+        let mut mover = terminal
+            .command(r"printf 'rm /app/z/1/2/item\ncreate /app/a/item the-job\n' | zkctl txn");
+        proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 4, move || {
+            assert!(mover.output().expect("a shell").status.success());
+        });
+        terminal
+            .shows(&format!("$ zkctl -z {connect} {copy} && zkctl ls /app/a && {count}\nitem\n1"));
+    }
+}
+
+#[test]
+fn env_shows_both_values_of_a_transaction_or_neither() {
+    let terminal = Terminal::new();
+    terminal.shows("$ zkctl set -c /app/a old; zkctl set -c /app/z/deep/b old");
+    let (proxy, connect) = proxy_for(&terminal);
+    let mut writer =
+        terminal.command(r"printf 'set /app/a new\nset /app/z/deep/b new\n' | zkctl txn");
+    proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 4, move || {
+        assert!(writer.output().expect("a shell").status.success());
+    });
+    terminal.shows(&format!("$ zkctl -z {connect} env /app | grep -c new\n2"));
+}
+
+#[test]
+fn restore_names_the_nodes_in_doubt() {
+    Terminal::new().shows(
+        r#"
+        $ echo '{"path":"/a","format":1,"count":1,"in_doubt":2,"in_doubt_paths":["/a/b"]}' | zkctl import -q -
+        zkctl: /a: this is not one moment, because 2 nodes changed during the read: /a/b, ...
+        "#,
+    );
+}
