@@ -142,11 +142,11 @@ pub fn sequence_prefix(name: &str) -> Option<&str> {
 
 /// Checks whether the server accepts `path`, and returns the reason if it does not.
 ///
-/// This is the check that the server makes for each write. For reads the server checks less; the
-/// tests show what it accepts there.
+/// This is the check that the server makes for each write, and that every call of this client makes.
 ///
-/// Source: ZooKeeper `PathUtils.validatePath`.
-#[doc(hidden)]
+/// # Errors
+/// The reason, such as an empty name or a forbidden character.
+#[doc(alias("validatePath"))]
 pub fn validate(path: &str) -> Result<(), &'static str> {
     if is_plain(path.as_bytes()) { Ok(()) } else { validate_fully(path) }
 }

@@ -16,7 +16,7 @@
 //!                                                      else a new one
 //! ```
 
-mod connect_string;
+pub(crate) mod connect_string;
 mod host;
 
 use std::time::Duration;

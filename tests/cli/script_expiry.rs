@@ -124,7 +124,7 @@ fn first_session_after_a_read_only_server_is_not_reported_but_its_expiry_is() {
     assert_eq!(run("ls /"), "zookeeper");
     others.iter().for_each(|member| member.restart().expect("it is stopped"));
     eventually("there is a session", PATIENCE, || !ensemble.sessions().is_empty());
-    assert_eq!(run("create -e /mine"), "/mine");
+    assert_eq!(run("create /mine"), "/mine");
     expire(&ensemble);
     assert_eq!(run("create /a"), "/a");
     drop(script);

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use zeroize::Zeroizing;
 
-use crate::text::{self, Property};
+use super::syntax::{self, JavaProperty};
 
 /// The settings of a file. Their names are compared in lower case, because Kafka writes them that
 /// way.
@@ -34,8 +34,8 @@ impl<'a> Properties<'a> {
         let at = |line: usize, why: &str| format!("{file}: line {line}: {why}");
         let mut settings = BTreeMap::<_, Setting>::new();
         let mut mentions_tls = None;
-        for property in text::properties(text) {
-            let Property { line: number, name, value } =
+        for property in syntax::properties(text) {
+            let JavaProperty { line: number, name, value } =
                 property.map_err(|error| format!("{file}: {error}"))?;
             let value = Zeroizing::new(value);
             if name.starts_with("-D") || contains_setting(&value) {

@@ -1,5 +1,7 @@
 //! A small JSON reader and writer for the records of Kazoo and Curator. A record is one object. Its
 //! strings are decoded, and all other values are kept as source text.
+//!
+//! The first release has stored payloads unchecked, such as `NaN`. `serde_json` refuses those records.
 
 use std::fmt::Write as _;
 

@@ -18,7 +18,6 @@ use crate::path;
 use crate::proto::stat::Stat;
 use crate::recipes::common::json::{self, Value};
 use crate::recipes::common::name_style::NameStyle;
-use crate::text::{self, Latin1};
 
 /// An instance of a service, as registered with a [`Discovery`](super::Discovery).
 ///
@@ -219,10 +218,7 @@ impl ServiceInstance {
     /// Parses the record of the node at `path`. Returns `None` if `data` is not the record of an
     /// instance.
     pub(crate) fn decode(path: &str, data: &[u8], stat: &Stat) -> Option<Self> {
-        let plain = std::str::from_utf8(data).ok().and_then(|text| Self::parse(path, text));
-        // The data may have a byte order mark, or be UTF-16.
-        let instance =
-            plain.or_else(|| Self::parse(path, &text::read_all(data, Latin1::InComments).ok()?))?;
+        let instance = Self::parse(path, std::str::from_utf8(data).ok()?)?;
         // After a crash, a provider takes its persistent node over with a write.
         let zxid = if stat.is_ephemeral() { stat.czxid } else { stat.mzxid };
         Some(Self { registration: RegistrationZxid(Some(zxid)), ..instance })

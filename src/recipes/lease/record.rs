@@ -9,7 +9,7 @@
 //!
 //! Source: Kazoo 2.11 `recipe/lease.py`.
 
-use std::fmt::Write as _;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::recipes::common::json::{self, Value};
 
@@ -33,16 +33,9 @@ impl LeaseRecord {
     pub(super) fn encode(&self) -> String {
         let mut text = format!("{{\"version\": {FORMAT_VERSION}, \"holder\": ");
         json::write_text(&self.holder, &mut text);
-        let (year, month, day) = date_from_days(self.end.div_euclid(SECONDS_PER_DAY));
-        let second_of_day = self.end.rem_euclid(SECONDS_PER_DAY);
-        let hour = second_of_day / 3600;
-        let minute = second_of_day / 60 % 60;
-        let second = second_of_day % 60;
-        // Writing to a String cannot fail.
-        let _ = write!(
-            text,
-            ", \"end\": \"{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}\"}}"
-        );
+        let end = Duration::from_secs(self.end.clamp(0, LAST_SECOND).unsigned_abs());
+        let end = humantime::format_rfc3339_seconds(UNIX_EPOCH + end).to_string();
+        text.extend([", \"end\": \"", end.trim_end_matches('Z'), "\"}"]);
         text
     }
 
@@ -70,73 +63,13 @@ impl LeaseRecord {
 
 const FORMAT_VERSION: &str = "1";
 
-const SECONDS_PER_DAY: i64 = 24 * 3600;
+/// The end of the year 9999.
+const LAST_SECOND: i64 = 253_402_300_799;
 
 /// Converts a text like `2026-11-26T13:00:00` to seconds since the epoch.
 fn parse_time(text: &str) -> Option<i64> {
-    let (date, clock) = text.split_once(['T', 't'])?;
-    let [year, month, day] = split_numbers(date, '-')?;
-    let [hour, minute, second] = split_numbers(clock, ':')?;
-    let is_valid = (1..=9999).contains(&year)
-        && (1..=12).contains(&month)
-        && (1..=days_in_month(year, month)).contains(&day)
-        && hour < 24
-        && minute < 60
-        && second < 60;
-    if !is_valid {
-        return None;
-    }
-    Some(days_since_epoch(year, month, day) * SECONDS_PER_DAY + hour * 3600 + minute * 60 + second)
-}
-
-fn split_numbers(text: &str, separator: char) -> Option<[i64; 3]> {
-    let mut parts = text.split(separator).map(|part| {
-        let is_number = (1..=4).contains(&part.len()) && part.bytes().all(|b| b.is_ascii_digit());
-        if is_number { part.parse().ok() } else { None }
-    });
-    let numbers = [parts.next()??, parts.next()??, parts.next()??];
-    if parts.next().is_none() { Some(numbers) } else { None }
-}
-
-fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-fn days_in_month(year: i64, month: i64) -> i64 {
-    match month {
-        2 if is_leap(year) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// The days from 1970-01-01 to the first of January of `year`.
-fn days_before_year(year: i64) -> i64 {
-    let leaps = |year: i64| year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    (year - 1970) * 365 + leaps(year - 1) - leaps(1969)
-}
-
-fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    days_before_year(year) + (1..month).map(|month| days_in_month(year, month)).sum::<i64>() + day
-        - 1
-}
-
-/// Converts days since the epoch to a year, a month and a day.
-fn date_from_days(days: i64) -> (i64, i64, i64) {
-    // A year has 365 or 366 days, so the first guess is never too late, and at most a little too
-    // early.
-    let mut year = 1970 + days.div_euclid(if days < 0 { 365 } else { 366 });
-    while days_before_year(year + 1) <= days {
-        year += 1;
-    }
-    let mut left = days - days_before_year(year);
-    let mut month = 1;
-    while left >= days_in_month(year, month) {
-        left -= days_in_month(year, month);
-        month += 1;
-    }
-    (year, month, left + 1)
+    let time = humantime::parse_rfc3339(&format!("{text}Z")).ok()?;
+    time.duration_since(UNIX_EPOCH).ok()?.as_secs().try_into().ok()
 }
 
 #[cfg(test)]
@@ -169,7 +102,7 @@ mod tests {
     fn record_is_read_in_any_order_and_with_anything_beside() {
         for text in [
             r#"{"end":"2024-01-01T00:00:00","holder":"h","version":1}"#,
-            " {\n\"more\": [1, {\"a\": [null, true]}, \"]}\"], \"version\" : 1 ,\"holder\":\"\\u0068\", \"end\": \"2024-1-1T0:0:0\"} ",
+            " {\n\"more\": [1, {\"a\": [null, true]}, \"]}\"], \"version\" : 1 ,\"holder\":\"\\u0068\", \"end\": \"2024-01-01T00:00:00\"} ",
             r#"{"version": 2, "version": 1, "holder": "h", "end": "2024-01-01T00:00:00"}"#,
         ] {
             assert_eq!(
@@ -226,13 +159,6 @@ mod tests {
         fn nothing_panics(data: Vec<u8>, text: String) {
             let _ = LeaseRecord::decode(&data);
             let _ = LeaseRecord::decode(text.as_bytes());
-        }
-
-        #[test]
-        fn days_and_dates_agree(days in -719_162_i64..2_932_896) {
-            let (year, month, day) = date_from_days(days);
-            prop_assert_eq!(days_since_epoch(year, month, day), days);
-            prop_assert!((1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day));
         }
     }
 }

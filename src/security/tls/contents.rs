@@ -12,7 +12,7 @@ use crate::security::tls::password::TlsPassword;
 use crate::security::tls::pem::{Pem, PemKind};
 use crate::security::tls::settings::{KeySelector, Tls};
 use crate::security::tls::store_types::{KeyEntry, StoreFormat};
-use crate::text::{self, TextError};
+use crate::security::tls::text;
 
 /// The bytes of a file, or bytes that the caller has passed.
 pub(super) struct Contents {
@@ -23,7 +23,7 @@ pub(super) struct Contents {
 impl Contents {
     pub(super) fn open(file: &Path) -> Result<Self, String> {
         let name = file.display().to_string();
-        match File::open(file).map_err(TextError::from).and_then(text::read_bytes) {
+        match File::open(file).and_then(text::read_bytes) {
             Ok(bytes) => Ok(Self { name, bytes }),
             Err(error) => Err(format!("{name}: {error}")),
         }

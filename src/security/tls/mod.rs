@@ -11,9 +11,10 @@
 //!                                                                             └▶ Stream (over the socket)
 //! ```
 
+#[cfg_attr(not(feature = "keystore"), allow(dead_code, reason = "only stores need all of it"))]
+mod asn1;
 pub(crate) mod contents;
 pub(crate) mod custom_verifiers;
-mod elements;
 pub(crate) mod failure;
 pub(crate) mod fingerprint;
 #[cfg_attr(not(feature = "keystore"), path = "without_keystore.rs")]
@@ -26,3 +27,4 @@ pub(crate) mod settings;
 pub(crate) mod source;
 mod store_types;
 pub(crate) mod stream;
+pub(crate) mod text;

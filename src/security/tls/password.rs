@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use crate::secret::Secret;
-use crate::text::{self, TextError};
+use crate::security::tls::text;
 
 /// The password of a key store, a trust store or an encrypted key, for [`Tls`](crate::Tls). Create
 /// it from text, from bytes or from a [`Secret`], or let the client read it from a
@@ -45,7 +45,6 @@ impl TlsPassword {
             None => Secret::default(),
             Some(PasswordSource::Given(password)) => password.clone(),
             Some(PasswordSource::File(file)) => File::open(file)
-                .map_err(TextError::from)
                 .and_then(text::read_password)
                 .map_err(|error| format!("the password file {}: {error}", file.display()))?,
         };

@@ -4,10 +4,11 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use zeroize::Zeroizing;
 
-use crate::security::tls::elements::{Element, split_element};
+use crate::security::tls::asn1::Element;
 use crate::security::tls::keystore;
+use crate::security::tls::purpose::{SERVER_AUTH, lists};
 use crate::security::tls::settings::KeySelector;
-use crate::text::{self, Latin1, TextError};
+use crate::security::tls::text::{self, INVALID};
 
 /// The kind of section to read from a text. Sections of other kinds are skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,16 +51,16 @@ impl Pem {
             PemKind::PrivateKey => "pkey",
             PemKind::RevocationList => "crl",
         };
-        // Ignore the terminator of a C string.
-        let bytes = bytes.strip_suffix(&[0]).filter(|rest| !rest.contains(&0)).unwrap_or(bytes);
-        match text::read_all(bytes, Latin1::Everywhere) {
-            Ok(text) => Ok(Self { name: name.to_owned(), text }),
-            Err(TextError::Io(error)) => Err(format!("{name}: {error}")),
-            Err(error) => Err(format!(
-                "{name}: {error}, so it is not in PEM format, nor is it a PKCS12 or JKS store. \
+        let text = text::decode(bytes);
+        // The text between the sections may be in any encoding.
+        if text.contains(INVALID) && !text.contains("-----BEGIN ") {
+            return Err(format!(
+                "{name}: this is neither UTF-8 nor UTF-16 with a byte order mark, so it is not in \
+                 PEM format, nor is it a PKCS12 or JKS store. \
                  To convert DER: openssl {command} -inform der -in x.der -out x.pem"
-            )),
+            ));
         }
+        Ok(Self { name: name.to_owned(), text })
     }
 
     /// Returns the first private key, decrypted.
@@ -155,8 +156,8 @@ fn decode_section<T: PemObject>(
         <(SectionKind, Vec<u8>)>::from_pem_slice(section.as_bytes()).map_err(|_| DAMAGED)?;
     if variety == "TRUSTED " {
         // OpenSSL appends the purposes for which it trusts the certificate.
-        let (_, purposes) = split_element(&der).ok_or(DAMAGED)?;
-        if kind == PemKind::Authority && !is_for_servers(purposes).ok_or(DAMAGED)? {
+        let (_, purposes) = der.split_at(Element::first(&der).map_err(|_| DAMAGED)?.encoded.len());
+        if kind == PemKind::Authority && !is_for_servers(purposes).map_err(|_| DAMAGED)? {
             return Ok(None);
         }
         der.truncate(der.len() - purposes.len());
@@ -166,20 +167,16 @@ fn decode_section<T: PemObject>(
 
 /// Whether OpenSSL's `X509_CERT_AUX` allows the certificate for servers. That structure lists
 /// trusted purposes, rejected purposes, and names. Returns `None` if it is damaged.
-fn is_for_servers(purposes: &[u8]) -> Option<bool> {
-    const TRUSTED: u8 = 0x30;
-    const REJECTED: u8 = 0xa0;
-    /// The DER of `serverAuth` and of `anyExtendedKeyUsage`.
-    const SERVERS: [&[u8]; 2] =
-        [b"\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01", b"\x06\x04\x55\x1d\x25\0"];
-    let mut rest = if purposes.is_empty() { purposes } else { split_element(purposes)?.0.content };
-    while !rest.is_empty() {
-        let (Element { tag, content: list }, after) = split_element(rest)?;
-        let has_servers = SERVERS.iter().any(|id| list.windows(id.len()).any(|found| found == *id));
-        if matches!((tag, has_servers), (TRUSTED, false) | (REJECTED, true)) {
-            return Some(false);
-        }
-        rest = after;
+fn is_for_servers(purposes: &[u8]) -> der::Result<bool> {
+    if purposes.is_empty() {
+        return Ok(true);
     }
-    Some(true)
+    for list in Element::first(purposes)?.sequence()? {
+        let list = list?;
+        let (is_trusted, is_rejected) = (list.tag() == der::Tag::Sequence, list.is_tagged(0));
+        if (is_trusted || is_rejected) && lists(list, SERVER_AUTH)? == is_rejected {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

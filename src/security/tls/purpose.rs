@@ -1,31 +1,32 @@
-//! Checks that a certificate is meant for servers. rustls skips that check for a certificate that
-//! is marked as a CA.
+//! What a certificate is meant for.
 //!
 //! Source: RFC 5280, sections 4.1 and 4.2.1.12.
 
 use rustls::CertificateError::{self, BadEncoding, InvalidPurpose};
 
-use crate::security::tls::elements::{extensions, sequence, split_element};
+use crate::security::tls::asn1::Element;
 
-/// Fails if the certificate has an extended key usage that excludes servers.
+/// Fails if the certificate has an extended key usage that excludes servers. rustls skips that check
+/// for a certificate that is marked as a CA.
 pub(super) fn verify_server_purpose(certificate: &[u8]) -> Result<(), CertificateError> {
-    let (signed, _) = split_element(certificate).ok_or(BadEncoding)?;
-    let fields = sequence(signed.content).ok_or(BadEncoding)?;
-    let Some(field) = fields.iter().find(|field| field.tag == EXTENSIONS_TAG) else {
-        return Ok(());
-    };
-    for (id, value) in extensions(field.content).ok_or(BadEncoding)? {
-        if id == EXTENDED_KEY_USAGE {
-            let usages = sequence(value).ok_or(BadEncoding)?;
-            if !usages.iter().any(|usage| SERVER_USAGES.contains(&usage.content)) {
-                return Err(InvalidPurpose);
-            }
-        }
-    }
-    Ok(())
+    let allowed = has_purpose(certificate, SERVER_AUTH).map_err(|_| BadEncoding)?;
+    if allowed { Ok(()) } else { Err(InvalidPurpose) }
 }
 
-const EXTENSIONS_TAG: u8 = 0xa3;
+/// Whether the certificate has no extended key usage, or one that includes this purpose.
+pub(super) fn has_purpose(certificate: &[u8], purpose: &[u8]) -> der::Result<bool> {
+    let extensions = Element::first(certificate)?.inner()?.extensions(3)?;
+    let Some((_, usages)) = extensions.into_iter().find(|(id, _)| *id == EXTENDED_KEY_USAGE) else {
+        return Ok(true);
+    };
+    lists(Element::first(usages)?, purpose)
+}
+
+/// Whether a list of purposes includes this one.
+pub(super) fn lists(list: Element<'_>, purpose: &[u8]) -> der::Result<bool> {
+    Ok(list.fields()?.flatten().any(|listed| [purpose, ANY_PURPOSE].contains(&listed.content)))
+}
+
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 29, 37];
-/// `serverAuth` and `anyExtendedKeyUsage`.
-const SERVER_USAGES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x55, 29, 37, 0]];
+const ANY_PURPOSE: &[u8] = &[0x55, 29, 37, 0];
+pub(super) const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];

@@ -4,15 +4,27 @@
 //! matters most: the client would connect, and work in the wrong subtree.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
 
 use crate::path;
 use crate::session::hosts::host::{DEFAULT_PORT, Host};
 
 /// A parsed connect string: `host[:port],host[:port],…[/chroot]`.
 ///
-/// Source: ZooKeeper `ConnectStringParser`.
+/// It is read as [`Client::builder`](crate::Client::builder) reads it, so a program can check its
+/// settings without a connection.
+///
+/// ```
+/// use zookeeper_blocking::ConnectString;
+///
+/// let parsed: ConnectString = "zks://zk1.example,[::1]:2281/app".parse()?;
+/// assert_eq!(Vec::from_iter(parsed.hosts()), [("zk1.example", 2181), ("::1", 2281)]);
+/// assert_eq!((parsed.chroot(), parsed.is_secure()), ("/app", true));
+/// # Ok::<(), String>(())
+/// ```
+#[doc(alias("ConnectStringParser"))]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectString {
+pub struct ConnectString {
     /// The hosts in the order in which they were written; at least one.
     pub(crate) hosts: Vec<Host>,
     /// The chroot; empty if there is none.
@@ -21,7 +33,31 @@ pub(crate) struct ConnectString {
     pub(crate) is_secure: bool,
 }
 
+impl FromStr for ConnectString {
+    /// What is invalid, and where.
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::parse(text)
+    }
+}
+
 impl ConnectString {
+    /// Returns the name or the address of each server, and its port, in the written order.
+    pub fn hosts(&self) -> impl Iterator<Item = (&str, u16)> {
+        self.hosts.iter().map(|host| (&*host.name, host.port))
+    }
+
+    /// Returns the chroot, which is "/" if there is none.
+    pub fn chroot(&self) -> &str {
+        if self.chroot.is_empty() { "/" } else { &self.chroot }
+    }
+
+    /// Whether the string begins with `zks://`, which stands for TLS.
+    pub fn is_secure(&self) -> bool {
+        self.is_secure
+    }
+
     /// Parses a connect string, as [`Client::builder`](crate::Client::builder) describes it. The
     /// error says what is invalid, and where.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {

@@ -13,7 +13,7 @@ fn forms(text: &str) -> Vec<Vec<u8>> {
     let indented: String = text.lines().map(|line| format!("\t {line} \n\n")).collect();
     vec![
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         windows.into(),
         text.trim_end().replace('\n', "\r").into(),
         indented.into(),
@@ -125,7 +125,18 @@ fn message_has_the_file_the_line_and_the_cause_but_no_secret() {
     for (content, options, expected) in [
         (r"printf '# a\ntiger'", "--auth-file f", "f: line 2: credentials must be"),
         (r"printf '\nme:tiger'", "--auth-file f", "f: line 2 begins with a scheme"),
-        (r"printf 'digest:me:tiger\xe9'", "--auth-file f", "f: line 1: this is not UTF-8"),
+        (r"printf 'digest:me:tiger\xe9'", "--auth-file f", "f: line 1: this is neither UTF-8"),
+        (
+            "echo digest:me:tiger | iconv -t UTF-16LE",
+            "--auth-file f",
+            "f: line 1: this is neither UTF-8",
+        ),
+        (r"printf '! \xe9\na=tiger\xe9'", properties, "f: line 2: this is neither UTF-8"),
+        (
+            r#"printf '/* \xe9 */ Client {\na b password="tiger\xe9";};'"#,
+            "--jaas f",
+            "f: line 2: this is neither UTF-8",
+        ),
         (r#"printf 'Client {\na b password="tiger" c;'"#, "--jaas f", "f: line 2: `=` is missing"),
         ("echo; head -2 ca", "--ca f", "f: line 2: not a valid PEM file"),
         ("sed '2s/./?/' ca", "--ca f", "f: line 1: not a valid PEM file"),
@@ -148,7 +159,7 @@ fn message_has_the_file_the_line_and_the_cause_but_no_secret() {
         (
             "echo a=b; echo zookeeper.client.secure=true | iconv -t UTF-16",
             properties,
-            "f: line 2: this is not text",
+            "f: line 2: this is neither UTF-8",
         ),
         (
             "echo zookeeper.ssl.keyStore.location=ca; echo zookeeper.ssl.keyStore.type=BCFKS",

@@ -1,4 +1,4 @@
-//! The properties of a Java client in a pipe, which can be read only once.
+//! Settings and certificates in a pipe, which can be read only once.
 
 use super::{CONFIG, identities, run, secured, write};
 use crate::lines::ClosedPort;
@@ -47,5 +47,20 @@ fn no_later_connection_goes_without_tls() {
             let said = run(&terminal, &format!("{line}; echo $?; zkctl ls /"));
             assert_eq!(said, format!("{code}\n"), "{line}");
         }
+    }
+}
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn each_connection_uses_the_certificates_and_the_login_of_pipes() {
+    let terminal = secured();
+    write(&terminal, "script", "whoami\nclose\nconnect\nwhoami\n");
+    for (options, identity) in [
+        ("--ca <(cat ca) --cert <(cat cert) --key <(cat key)", "x509:CN=client"),
+        ("--ca ca --cert <(cat both)", "x509:CN=client"),
+        ("--jaas <(cat jaas)", "sasl:bob"),
+    ] {
+        let line = format!("zkctl {options} batch script");
+        assert_eq!(identities(&terminal, &line), format!("{identity} {identity}"), "{line}");
     }
 }

@@ -31,8 +31,9 @@ use crate::transfer::{
 /// none. In an export with has_acls, a line without acl is an open node, unless a line above it has
 /// inherit_acl.
 ///
-/// The lines may be in any order, with empty lines and # comments, in UTF-8 or UTF-16, and
-/// compressed with gzip. A line may have 128 MiB and 2,000,000 JSON values, a path 10,000 names,
+/// The lines may be in any order, with empty lines and # comments, in UTF-8 or in UTF-16 with a
+/// byte order mark, and compressed with gzip. A line may have 128 MiB and 2,000,000 JSON values,
+/// a path 10,000 names,
 /// and a pipe 16 GiB. Lines in another order than that of `export` are sorted in up to 512 MiB,
 /// which is about a million nodes. A line near its limit of values takes up to 800 MB of memory,
 /// and a line with an ACL of 100 MB more than 2 GB.

@@ -1,17 +1,13 @@
 //! The options for TLS: certificates, keys, stores and their passwords.
 
-use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
-use zookeeper_blocking::text::{self, TextError};
 use zookeeper_blocking::{Secret, Tls, TlsPassword};
 
 use crate::failure::Failure;
 use crate::help::GLOBAL;
-use crate::text_file::expand;
+use crate::text_file::{decode, expand, read_once};
 
 /// The settings of the options, or those of a profile.
 #[derive(Args, Clone, Debug, Default)]
@@ -66,19 +62,28 @@ impl TlsArgs {
         let mut tls = None;
         if let Some(ca) = file(&self.ca, profile.ca) {
             let ca_password_file = file(&self.ca_password_file, profile.ca_password_file);
-            tls = Some(
-                Tls::new()
-                    .ca_file(ca)
-                    .ca_password(password(ca_password_file, "ZKCTL_CA_PASSWORD")?),
-            );
+            // The library reads a regular file again when it changes.
+            let trusted = match ca.is_file() {
+                true => Tls::new().ca_file(ca),
+                false => Tls::new().ca_pem(read_once(&ca)?.expose()),
+            };
+            tls = Some(trusted.ca_password(password(ca_password_file, "ZKCTL_CA_PASSWORD")?));
         }
         let Some(cert) = file(&self.cert, profile.cert) else { return Ok(tls) };
 
         let cert_password_file = file(&self.cert_password_file, profile.cert_password_file);
         let key_password_file = file(&self.key_password_file, profile.key_password_file);
+        let key = file(&self.key, profile.key).unwrap_or_else(|| cert.clone());
+        let tls = tls.unwrap_or_default();
+        let tls = if cert.is_file() && key.is_file() {
+            tls.identity_files(cert, key)
+        } else if cert == key {
+            tls.identity_pem(read_once(&cert)?)
+        } else {
+            let [cert, key] = [cert, key].map(|file| decode(&file, read_once(&file)?.expose()));
+            tls.identity_pem(Secret::from([cert?.as_str(), key?.as_str()].concat()))
+        };
         let tls = tls
-            .unwrap_or_default()
-            .identity_files(&cert, file(&self.key, profile.key).as_ref().unwrap_or(&cert))
             .identity_password(password(cert_password_file, "ZKCTL_CERT_PASSWORD")?)
             .key_password(password(key_password_file, "ZKCTL_KEY_PASSWORD")?);
         let alias = self.cert_alias.clone().or(profile.cert_alias);
@@ -92,19 +97,12 @@ impl TlsArgs {
 /// A password comes from a file or the environment, because every user of the machine can read
 /// arguments.
 fn password(file: Option<PathBuf>, variable: &str) -> Result<TlsPassword, Failure> {
-    /// The passwords that were read from pipes, for later clients: a pipe can be read only once.
-    static PIPES: Mutex<BTreeMap<PathBuf, Secret>> = Mutex::new(BTreeMap::new());
     let Some(file) = file else {
         return Ok(std::env::var_os(variable).unwrap_or_default().into_encoded_bytes().into());
     };
     if file.is_file() {
         return Ok(TlsPassword::file(file));
     }
-    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = pipes.get(&file) {
-        return Ok(known.clone().into());
-    }
-    let read = File::open(&file).map_err(TextError::from).and_then(text::read_password);
-    let read = read.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
-    Ok(pipes.entry(file).or_insert(read).clone().into())
+    let text = decode(&file, read_once(&file)?.expose())?;
+    Ok(text.lines().next().unwrap_or_default().into())
 }

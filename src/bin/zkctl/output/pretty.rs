@@ -1,5 +1,6 @@
 //! Pretty-printing of JSON and XML.
 
+use quick_xml::events::Event;
 use serde::de::IgnoredAny;
 
 /// Indents a JSON object, a JSON array or XML. Returns `None` for other text, and if the result
@@ -78,48 +79,36 @@ fn string_len(text: &str) -> usize {
 /// Puts each element on its own line. An element that contains only text stays on one line.
 fn xml(text: &str) -> Option<String> {
     let mut pretty = Printer::default();
-    let mut open: Vec<&str> = Vec::new();
-    let mut rest = text.trim();
+    let mut reader = quick_xml::Reader::from_str(text);
+    reader.config_mut().allow_dangling_amp = true;
     // Whether nothing but text has come since the last start tag.
     let mut is_text = false;
-    while !rest.is_empty() {
-        let (token, after) = rest.split_at(xml_token_len(rest)?);
-        rest = after;
-        let is_tag = token.starts_with('<') && !token.starts_with("<![CDATA[");
-        if let Some(name) = token.strip_prefix("</") {
-            if open.pop()? != name.trim_end_matches('>').trim_end() {
-                return None;
-            }
-            pretty.depth -= 1;
-            if !is_text {
-                pretty.new_line()?;
-            }
-            is_text = false;
-        } else if is_tag {
-            pretty.new_line()?;
-            is_text =
-                !token.starts_with("<!") && !token.starts_with("<?") && !token.ends_with("/>");
-            if is_text {
-                let name = token.get(1..token.len() - 1)?.split_whitespace().next()?;
-                open.push(name);
-                pretty.depth += 1;
-            }
-        } else if !is_text && !token.trim().is_empty() {
+    // Where the text begins that is not printed yet.
+    let mut start = 0;
+    loop {
+        let end = reader.buffer_position() as usize;
+        let event = reader.read_event().ok()?;
+        if matches!(event, Event::Text(_) | Event::GeneralRef(_) | Event::CData(_)) {
+            continue;
+        }
+        let content = text.get(start..end)?.trim();
+        if !is_text && !content.is_empty() {
             pretty.new_line()?;
         }
-        pretty.text.push_str(token.trim());
+        pretty.text.push_str(content);
+        match event {
+            Event::Eof => return (pretty.depth == 0).then_some(pretty.text),
+            Event::End(_) => pretty.depth = pretty.depth.checked_sub(1)?,
+            _ => is_text = false,
+        }
+        if !is_text {
+            pretty.new_line()?;
+        }
+        is_text = matches!(event, Event::Start(_));
+        pretty.depth += usize::from(is_text);
+        start = reader.buffer_position() as usize;
+        pretty.text.push_str(text.get(end..start)?);
     }
-    if open.is_empty() { Some(pretty.text) } else { None }
-}
-
-/// The length of the tag, comment or text at the beginning.
-fn xml_token_len(text: &str) -> Option<usize> {
-    if !text.starts_with('<') {
-        return Some(text.find('<').unwrap_or(text.len()));
-    }
-    let ends = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>"), ("<", ">")];
-    let (_, end) = ends.into_iter().find(|(start, _)| text.starts_with(start))?;
-    text.find(end).map(|at| at + end.len())
 }
 
 #[derive(Default)]

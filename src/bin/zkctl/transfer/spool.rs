@@ -1,16 +1,16 @@
 //! Keeps any number of items, such as the lines of a pipe, so that they can be read again.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
 use byteorder::{LittleEndian, ReadBytesExt};
 
 use crate::failure::Failure;
 
-/// The first items are in a temporary file without a name, if there are many. The rest is in
-/// memory.
+/// The first items are in a temporary file without a name, if there are many. Only this process can
+/// read it, and it is gone however the process ends. The rest is in memory.
 #[derive(Default)]
 pub(super) struct Spool {
     file: Option<File>,
@@ -34,7 +34,7 @@ impl Spool {
     }
 
     fn spill(&mut self) -> io::Result<()> {
-        let mut file = self.file.take().map_or_else(unnamed, Ok)?;
+        let mut file = self.file.take().map_or_else(tempfile::tempfile, Ok)?;
         file.write_all(&self.rest)?;
         self.rest.clear();
         self.file = Some(file);
@@ -83,14 +83,6 @@ impl Items {
             .map_err(failure)?;
         Ok(item)
     }
-}
-
-/// Only this process can read the file, and it is gone however the process ends.
-fn unnamed() -> io::Result<File> {
-    let path = std::env::temp_dir().join(format!("zkctl-{:016x}", fastrand::u64(..)));
-    let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-    fs::remove_file(path)?;
-    Ok(file)
 }
 
 fn failure(error: io::Error) -> Failure {

@@ -4,14 +4,15 @@
 
 use std::time::Duration;
 
-use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
+use der::asn1::AnyRef;
 use der::{Encode, Tag, TagNumber};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::{Zeroize, Zeroizing};
 
-use super::asn1::Element;
 use super::error::StoreError;
 use super::store::SecretBytes;
+use crate::security::tls::asn1::Element;
+use crate::security::tls::purpose::has_purpose;
 use crate::security::tls::store_types::KeyEntry;
 
 pub(super) struct Certificate<'a> {
@@ -26,7 +27,8 @@ pub(super) struct Certificate<'a> {
 
 impl<'a> Certificate<'a> {
     pub(super) fn parse(encoded: &'a [u8]) -> Result<Self, StoreError> {
-        let mut fields = Element::first(encoded)?.inner()?.sequence()?;
+        let signed = Element::first(encoded)?.inner()?;
+        let mut fields = signed.sequence()?;
         let _version = fields.optional(|field| field.is_tagged(0))?;
         let _serial = fields.field()?;
         let _signature = fields.field()?;
@@ -34,19 +36,7 @@ impl<'a> Certificate<'a> {
         let validity = fields.field()?;
         let subject = fields.field()?;
         let public_key = fields.field()?;
-        let mut extensions = Vec::new();
-        for field in fields {
-            let list = field?;
-            if !list.is_tagged(3) {
-                continue;
-            }
-            for extension in list.inner()?.sequence()? {
-                let mut parts = extension?.sequence()?;
-                let id = parts.field()?.content;
-                let _is_critical = parts.optional(|part| part.tag() == Tag::Boolean)?;
-                extensions.push((id, parts.field()?.content));
-            }
-        }
+        let extensions = signed.extensions(3)?;
         Ok(Self { encoded, issuer, validity, subject, public_key, extensions })
     }
 
@@ -81,26 +71,13 @@ impl<'a> Certificate<'a> {
 
     /// Whether the certificate is valid at `now`, the time since 1970.
     pub(super) fn is_valid_at(&self, now: Duration) -> bool {
-        let time = |field: Element<'_>| match field.tag() {
-            Tag::UtcTime => Ok(field.any()?.decode_as::<UtcTime>()?.to_unix_duration()),
-            _ => {
-                Ok::<_, StoreError>(field.any()?.decode_as::<GeneralizedTime>()?.to_unix_duration())
-            }
-        };
         let period = self.validity.sequence();
-        let period = period.and_then(|mut ends| Ok(time(ends.field()?)?..=time(ends.field()?)?));
+        let period = period.and_then(|mut ends| Ok(ends.field()?.time()?..=ends.field()?.time()?));
         period.is_ok_and(|period| period.contains(&now))
     }
 
     pub(super) fn is_for_clients(&self) -> bool {
-        self.extension(EXTENDED_KEY_USAGE).is_none_or(|usages| {
-            let usages = Element::parse_exact(usages).and_then(Element::sequence);
-            usages
-                .into_iter()
-                .flatten()
-                .flatten()
-                .any(|usage| CLIENT_USAGES.contains(&usage.content))
-        })
+        has_purpose(self.encoded, CLIENT_AUTH).unwrap_or(false)
     }
 
     /// Returns the most specific common name, which is the last one.
@@ -188,6 +165,4 @@ const SUBJECT_KEY_ID: &[u8] = &[0x55, 29, 14];
 const ALTERNATIVE_NAMES: &[u8] = &[0x55, 29, 17];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 29, 30];
 const AUTHORITY_KEY_ID: &[u8] = &[0x55, 29, 35];
-const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 29, 37];
-/// `clientAuth` and `anyExtendedKeyUsage`.
-const CLIENT_USAGES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 29, 37, 0]];
+const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];

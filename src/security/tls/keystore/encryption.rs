@@ -18,10 +18,10 @@ use der::Tag;
 use ring::{digest, hmac, pbkdf2};
 use zeroize::Zeroizing;
 
-use super::asn1::{Element, Fields};
 use super::error::{MAX_ITERATIONS, StoreError};
 use super::store::SecretBytes;
 use crate::secret::Secret;
+use crate::security::tls::asn1::{Element, Fields};
 
 /// The number of key derivation iterations that a file may still ask for. Without a limit, a
 /// damaged count could take hours.

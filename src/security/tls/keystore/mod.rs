@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`jks`], [`pkcs12`] | the layouts of the stores |
 //! | [`encryption`] | from a password to a key, and the limit for that work |
-//! | [`asn1`], [`certificate`] | the fields of the structures, split by the crate `der` |
+//! | [`asn1`](super::asn1), [`certificate`] | the fields of the structures, split by the crate `der` |
 //! | [`choice`] | which of several keys a server gets |
 //! | [`store`], [`error`] | the result of reading a store |
 //!
@@ -12,7 +12,6 @@
 //! do not fit: `p12-keystore` has one password for the store and its keys, and brings 54 more
 //! crates; `jks` allocates whatever length a file states.
 
-mod asn1;
 mod certificate;
 mod choice;
 mod encryption;
@@ -161,6 +160,6 @@ impl Passwords {
 }
 
 fn private_key(mut bytes: SecretBytes) -> Result<PrivateKeyDer<'static>, StoreError> {
-    asn1::Element::parse_exact(&bytes)?.sequence()?;
+    super::asn1::Element::parse_exact(&bytes)?.sequence()?;
     PrivateKeyDer::try_from(mem::take(&mut *bytes)).map_err(|_| StoreError::Damaged)
 }

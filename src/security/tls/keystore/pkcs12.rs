@@ -5,12 +5,12 @@
 //!
 //! Source: RFC 7292, and `sun.security.pkcs12.PKCS12KeyStore` of OpenJDK.
 
-use super::asn1::Element;
 use super::certificate::Certificate;
 use super::encryption::{self, IterationBudget};
 use super::error::{MAX_KEYS, StoreError};
 use super::store::{KeyStore, SecretBytes, StoredKey};
 use crate::secret::Secret;
+use crate::security::tls::asn1::Element;
 
 pub(super) fn read(
     bytes: &[u8],

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use zookeeper_blocking::text::{self, Latin1, Property, TextError};
+use zookeeper_blocking::{JavaConfig, JavaProperty};
 
 use super::settings::{self, Settings, is_taken};
 use crate::context::Context;
@@ -33,11 +33,9 @@ pub(super) fn complete(
     let name = file.display();
     let invalid = |why: String| Failure::usage(format!("{name}: {why}"));
     let opened = File::open(text_file::expand(file)).map_err(|error| Failure::io(&name, error))?;
-    let config = text::read_all(opened, Latin1::Everywhere).and_then(|text| ZooCfg::parse(&text));
-    let mut config = config.map_err(|error| match error {
-        TextError::Io(error) => Failure::io(&name, error),
-        error => invalid(error.to_string()),
-    })?;
+    let properties =
+        JavaConfig::default().with_properties(name.to_string(), opened)?.properties()?;
+    let mut config = ZooCfg::new(properties);
     let count = config.0.len();
     config.apply(settings).map_err(invalid)?;
     if config.0.len() == count {
@@ -56,18 +54,17 @@ pub(super) fn complete(
 }
 
 /// The settings that have not been used yet.
-struct ZooCfg(BTreeMap<String, Property>);
+struct ZooCfg(BTreeMap<String, JavaProperty>);
 
 impl ZooCfg {
-    fn parse(text: &str) -> Result<Self, TextError> {
-        let settings = text::properties(text).map(|setting| {
-            let setting = setting?;
+    fn new(properties: Vec<JavaProperty>) -> Self {
+        let settings = properties.into_iter().map(|setting| {
             // Apache's server turns an unknown key into the system property `zookeeper.KEY`, so
             // both names are in use.
             let key = setting.name.strip_prefix("zookeeper.").unwrap_or(&setting.name);
-            Ok((key.to_owned(), setting))
+            (key.to_owned(), setting)
         });
-        settings.collect::<Result<_, _>>().map(Self)
+        Self(settings.collect())
     }
 
     fn apply(&mut self, to: &mut Settings) -> Result<(), String> {
@@ -131,7 +128,7 @@ impl ZooCfg {
         key: &str,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
-        let parse = |Property { line, name, value, .. }| {
+        let parse = |JavaProperty { line, name, value, .. }| {
             parse(&value).map_err(|why| format!("line {line}: {name}: {why}"))
         };
         self.0.remove(key).map(parse).transpose()

@@ -360,7 +360,7 @@ mod tests {
     fn text_whose_escapes_would_make_the_line_too_long_is_base64() {
         let record = Record { data: Some(vec![0; 16 << 20]), ..Record::new("/a".into()) };
         assert!(Line::new("/", &record).data_b64.is_some());
-        const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < zookeeper_blocking::text::MAX_LINE) };
+        const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < crate::lines::MAX_LINE) };
     }
 
     #[test]

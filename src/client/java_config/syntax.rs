@@ -4,11 +4,11 @@ use std::{fmt, iter};
 
 use zeroize::Zeroizing;
 
-use super::{TextError, invalid};
+use crate::security::tls::text::{INVALID, NOT_TEXT};
 
 /// A setting in a Java properties file. `Debug` shows only its line, since it may be secret.
 #[non_exhaustive]
-pub struct Property {
+pub struct JavaProperty {
     /// The number of its first line, from 1.
     pub line: usize,
     /// The key.
@@ -17,9 +17,9 @@ pub struct Property {
     pub value: String,
 }
 
-impl fmt::Debug for Property {
+impl fmt::Debug for JavaProperty {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Property").field("line", &self.line).finish_non_exhaustive()
+        f.debug_struct("JavaProperty").field("line", &self.line).finish_non_exhaustive()
     }
 }
 
@@ -27,7 +27,7 @@ impl fmt::Debug for Property {
 /// `key value`, with comments, escapes and continued lines.
 ///
 /// Returns the settings in their order. If a name occurs several times, Java uses the last value.
-pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError>> {
+pub(super) fn properties(text: &str) -> impl Iterator<Item = Result<JavaProperty, String>> {
     let mut lines = (1..).zip(text.lines().map(str::trim_start));
     iter::from_fn(move || {
         let (number, mut part) =
@@ -40,11 +40,15 @@ pub fn properties(text: &str) -> impl Iterator<Item = Result<Property, TextError
         parts.push(part);
         let line = Zeroizing::new(parts.concat());
         let (name, value) = split_key_value(&line);
+        let invalid = |why: &str| format!("line {number}: {why}");
         Some(match unescape(name).zip(unescape(value)) {
-            Some((name, value)) => {
-                Ok(Property { line: number, name: name.to_string(), value: value.trim().into() })
-            }
-            None => Err(invalid(number, "`\\u` is not followed by the code of a character")),
+            _ if line.contains(INVALID) => Err(invalid(NOT_TEXT)),
+            Some((name, value)) => Ok(JavaProperty {
+                line: number,
+                name: name.to_string(),
+                value: value.trim().into(),
+            }),
+            None => Err(invalid("`\\u` is not followed by the code of a character")),
         })
     })
 }
@@ -94,7 +98,8 @@ fn unescape(text: &str) -> Option<Zeroizing<String>> {
     }
     // Allocated once, because a reallocation would leave a copy of a secret.
     let mut out = Zeroizing::new(String::with_capacity(3 * units.len()));
-    let decoded = char::decode_utf16(units.iter().copied());
-    out.extend(decoded.map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)));
+    for decoded in char::decode_utf16(units.iter().copied()) {
+        out.push(decoded.ok()?);
+    }
     Some(out)
 }
