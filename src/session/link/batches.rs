@@ -74,12 +74,18 @@ impl<T, W> Link<T, W> {
         let sizes = if !policy.is_on() || !merged::is_plain_read(op, &frames) {
             BatchSizes::Unknown
         } else if count >= policy.min_sampled_reads(shares_round_trip) {
-            BatchSizes::Sampled(SizeSample::draw(op, &frames, count as usize, |path| {
-                self.send_internal(Owner::SizeSample, OpCode::Exists, now, |out| {
-                    Writer::new(out).buffer(Some(path));
-                    out.push(0);
-                });
-            }))
+            BatchSizes::Sampled(SizeSample::draw(
+                op,
+                &frames,
+                count as usize,
+                self.rng.fork(),
+                |path| {
+                    self.send_internal(Owner::SizeSample, OpCode::Exists, now, |out| {
+                        Writer::new(out).buffer(Some(path));
+                        out.push(0);
+                    });
+                },
+            ))
         } else {
             let estimate = policy.worst_case(count).filter(|_| is_alone);
             estimate.map_or(BatchSizes::Unknown, BatchSizes::Harmless)

@@ -58,6 +58,7 @@ impl<T, W: Clone> Machine<T, W> {
         let Some(link) = &mut self.link else {
             return Ok(());
         };
+        link.rng.seed(answer.session_id as u64);
         link.read_only = read_only;
         link.is_keeper = answer.read_only.is_none();
         self.missing.note_server(link.is_keeper);

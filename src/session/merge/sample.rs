@@ -8,6 +8,8 @@
 //! 900 times. A node that is found counts for its whole group in the read window, so further reads
 //! wait. Each client draws for itself, so a fleet stays near the average.
 
+use fastrand::Rng;
+
 use super::outgoing::split_frame;
 use super::{Estimate, MAX_SMALL_LEN};
 use crate::proto::code::Code;
@@ -15,7 +17,6 @@ use crate::proto::jute::Reader;
 use crate::proto::merged;
 use crate::proto::opcode::OpCode;
 use crate::proto::stat::Stat;
-use crate::random;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -34,9 +35,9 @@ impl SizeSample {
         op: OpCode,
         mut frames: &[u8],
         count: usize,
+        mut generator: Rng,
         mut ask: impl FnMut(&[u8]),
     ) -> Self {
-        let mut generator = random::generator();
         for first in (0..count).step_by(GROUP_LEN) {
             let group_len = GROUP_LEN.min(count - first);
             let chosen = generator.usize(..group_len);
