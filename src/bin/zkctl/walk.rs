@@ -6,6 +6,10 @@ use crate::context::Context;
 use crate::existence::is_private;
 use crate::failure::Failure;
 
+/// The most names that a path to be written may have. Each parent needs a request with its whole
+/// path.
+pub(crate) const MAX_DEPTH: usize = 10_000;
+
 /// A node of a subtree.
 #[derive(Debug)]
 pub(crate) struct Entry {

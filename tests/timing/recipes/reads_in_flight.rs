@@ -21,8 +21,10 @@ fn submit_each(client: &Client, paths: &[String]) {
     pending.into_iter().for_each(|it| drop(it.expect("room").wait().expect("there")));
 }
 
-/// Each reads the nodes, or all of `/app`.
-const WAYS: [(&str, fn(&Client, &[String])); 6] = [
+/// Reads the nodes, or all of `/app`.
+type Read = fn(&Client, &[String]);
+
+const WAYS: [(&str, Read); 6] = [
     ("cache", |client, _| drop(Cache::open(client, "/app").expect("read"))),
     ("walk", |client, _| assert!(client.walk("/app").into_iter().all(|node| node.is_ok()))),
     ("children", |client, _| drop(client.get_children_with_data("/app/tables").expect("read"))),

@@ -10,7 +10,7 @@ use std::ffi::OsStr;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
 
-pub(crate) use paths::{MAX_DEPTH, check_prefix, takes_empty_names, with_checked_paths};
+pub(crate) use paths::{check_prefix, takes_empty_names, with_checked_paths};
 pub(crate) use secrets::{up_to_colon, without_secrets};
 
 use crate::escape::Stderr;

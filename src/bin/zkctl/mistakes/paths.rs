@@ -7,10 +7,7 @@ use super::Origin;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::transfer::Location;
-
-/// The most names that a path to be written may have. Each parent needs a request with its whole
-/// path.
-pub(crate) const MAX_DEPTH: usize = 10_000;
+use crate::walk::MAX_DEPTH;
 
 /// Refuses empty paths: they come from variables without a value, and would mean the root. Refuses
 /// the locations of `cp` too, which would be relative paths on the current servers.

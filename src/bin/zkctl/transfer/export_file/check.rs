@@ -7,13 +7,13 @@ use zookeeper_blocking::path;
 use super::line::Line;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::mistakes::MAX_DEPTH;
 use crate::output::counted;
 use crate::progress::Progress;
 use crate::text_file::Lines;
 use crate::transfer::doubts::Doubts;
 use crate::transfer::record::{Record, is_below, order};
 use crate::transfer::side::Purpose;
+use crate::walk::MAX_DEPTH;
 
 /// What is known of a file that has no errors.
 #[derive(Default)]
