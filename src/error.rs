@@ -11,10 +11,12 @@ use std::sync::Arc;
 use crate::path;
 use crate::proto::code::Code;
 
+mod advice;
 mod attachment;
 mod connect;
 mod recipe;
 
+pub(crate) use advice::{AdvisedOp, Unfinished};
 pub(crate) use attachment::Attachment;
 pub(crate) use connect::{
     ConnectError, describe_failed_hosts, describe_other_protocol, describe_refused_scheme,
@@ -49,6 +51,7 @@ pub struct At {
     may_be_applied: bool,
     /// Whether the call was refused because its lock, lease or item is no longer held.
     is_hold_lost: bool,
+    unfinished: Option<Unfinished>,
     attachment: Attachment,
 }
 
@@ -64,6 +67,7 @@ impl At {
             cause: None,
             may_be_applied: false,
             is_hold_lost: false,
+            unfinished: None,
             attachment: Attachment::default(),
         })
     }
@@ -89,41 +93,6 @@ impl At {
     pub(crate) fn with_identities(mut self: Box<Self>, identities: String) -> Box<Self> {
         self.identities = Some(identities.into());
         self
-    }
-
-    /// Returns the hint that follows `code` in the message: the caller's identities, the missing
-    /// parent or chroot, what makes an ACL invalid, or what the server lacks or requires.
-    fn hint(&self, code: Code) -> String {
-        let hint = self.hint_for_code(code);
-        let is_root_refused = self.op == "create"
-            && &*self.path == "/"
-            && !matches!(code, Code::NoNode | Code::NodeExists);
-        match &self.chroot {
-            // The cause is outside the chroot, where only the server's path means anything.
-            Some(chroot) if is_root_refused => format!("{hint} (/ is {chroot} on the server)"),
-            _ => hint,
-        }
-    }
-
-    fn hint_for_code(&self, code: Code) -> String {
-        let parent = self.path.rsplit_once('/').map(|(parent, _)| parent);
-        let is_create = self.op == "create";
-        match (&self.chroot, parent) {
-            _ if code == Code::NoAuth => self.identities.as_deref().unwrap_or_default().into(),
-            _ if code == Code::InvalidAcl => INVALID_ACL_HINT.into(),
-            _ if code == Code::Unimplemented && is_create => UNIMPLEMENTED_CREATE_HINT.into(),
-            _ if code == Code::Unimplemented && self.op == "add_watch" => NO_ADD_WATCH_HINT.into(),
-            _ if code == Code::SessionClosedRequireSaslAuth => LOGIN_REQUIRED_HINT.into(),
-            _ if code != Code::NoNode => String::new(),
-            (Some(chroot), Some("")) if is_create || &*self.path == "/" => {
-                format!(": the chroot {chroot} does not exist, see `ensure_chroot`")
-            }
-            (_, Some(parent)) if is_create && !parent.is_empty() => {
-                ": the parent does not exist, see `create_with_parents`".into()
-            }
-            (Some(chroot), _) => format!(" (below {chroot})"),
-            _ => String::new(),
-        }
     }
 
     fn cause_suffix(&self) -> String {
@@ -215,7 +184,7 @@ pub enum Error {
     },
 
     /// The connection was lost before the reply arrived.
-    #[error("{at}: {}{}", describe_connection_loss(*sent, at), at.cause_suffix())]
+    #[error("{at}: {}{}", at.describe_connection_loss(*sent), at.cause_suffix())]
     #[non_exhaustive]
     ConnectionLoss {
         /// Whether the request had been handed to the socket. If not, it was not applied.
@@ -392,41 +361,9 @@ fn describe_sent(sent: bool) -> &'static str {
     if sent { "after the request was sent" } else { "before the request was sent" }
 }
 
-fn describe_connection_loss(sent: bool, at: &At) -> String {
-    if matches!(at.op, "close" | "detach") && at.cause.as_deref() == Some(LOST_WRITES) {
-        return "unfinished".into();
-    }
-    // `Client::close` fails this way even if the client had no connection.
-    if at.op == "close" && at.path.is_empty() {
-        return "no server confirmed it; the session remains until it times out".into();
-    }
-    format!("connection lost {}", describe_sent(sent))
-}
-
-const LOST_WRITES: &str = "submitted writes have got no reply, and may be lost";
-
-/// The possible causes of [`Code::InvalidAcl`].
-const INVALID_ACL_HINT: &str =
-    ": it is empty, has an unknown scheme or id, or is for the creator, who has no credentials";
-
-/// The possible causes of [`Code::Unimplemented`] for a create.
-const UNIMPLEMENTED_CREATE_HINT: &str = ": a TTL needs `extendedTypesEnabled=true` on the \
-                                         servers, and servers before 3.5 have only plain creates";
-
-const NO_ADD_WATCH_HINT: &str = ": the server has no persistent watches: it is older than 3.6, or \
-                                 uses `WatchManagerOptimized`";
-
-const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme, so a new client \
-                                   must log in first, with `sasl`, `auth` or `add_auth`";
-
 const BYTE_LIMIT_MESSAGE: &str = "bytes are already waiting to be sent";
 
 impl Error {
-    /// Returns the error of a `close` or a `detach` after which submitted writes may be missing.
-    pub(crate) fn lost_writes(op: &'static str) -> Self {
-        Self::ConnectionLoss { sent: true, at: At::new(op, "") }.with_cause(LOST_WRITES)
-    }
-
     /// Creates the error that a call returns if the server replies with `code`, to test code that
     /// handles errors. Needs the feature `testing`.
     ///

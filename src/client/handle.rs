@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::error::{At, Error, Result};
+use crate::error::{At, Error, Result, Unfinished};
 use crate::io::command::Command;
 use crate::io::shared::Shared;
 use crate::io::threads::Threads;
@@ -57,13 +57,13 @@ impl ClientCore {
         let has_ended = self.wait_closed(deadline, writes_until);
         self.log_unread_failures();
         if self.shared.submitted_writes.has_lost_write() {
-            Err(Error::lost_writes("close"))
+            Err(Error::unfinished("close", Unfinished::Writes))
         } else if !has_ended {
             Err(Error::Timeout { sent: true, at: at() })
         } else if self.shared.is_session_ended() {
             Ok(())
         } else {
-            Err(Error::ConnectionLoss { sent: true, at: at() })
+            Err(Error::unfinished("close", Unfinished::Close))
         }
     }
 

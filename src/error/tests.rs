@@ -152,7 +152,7 @@ fn refused(code: Code) -> Error {
 
 #[test]
 fn advice_in_the_message_depends_on_the_code() {
-    assert!(refused(Code::InvalidAcl).to_string().ends_with(INVALID_ACL_HINT));
+    assert!(refused(Code::InvalidAcl).to_string().ends_with(advice::INVALID_ACL_HINT));
     assert_eq!(refused(Code::NodeExists).to_string(), "create /a/b: node exists");
 }
 

@@ -6,7 +6,7 @@ use super::sealed::{Answer, Encode, ReplyError};
 use super::{Encoded, Operation, server_path};
 use crate::client::request_options::RequestOptions;
 use crate::client::watch::Watcher;
-use crate::error::Result;
+use crate::error::{AdvisedOp, Result};
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 use crate::proto::jute::Writer;
@@ -65,7 +65,7 @@ impl<'a> AddWatch<'a> {
 impl Encode for AddWatch<'_> {
     type DecodeState = ();
 
-    const NAME: &'static str = "add_watch";
+    const NAME: &'static str = AdvisedOp::AddWatch.name();
 
     fn path(&self) -> &str {
         &self.path
