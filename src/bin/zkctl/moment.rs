@@ -164,6 +164,8 @@ fn is_gap(event: &WatchedEvent) -> bool {
     matches!(event.kind, EventKind::Resync | EventKind::Ended)
 }
 
+type AclReply = Result<(Vec<Acl>, Stat), Error>;
+
 #[derive(Default)]
 struct Changes {
     /// The nodes that have changed, and were not read since.
@@ -180,7 +182,7 @@ struct Changes {
     /// Those that have changed again before their read.
     missed: Vec<Arc<str>>,
     /// The replies of the current round.
-    acls: HashMap<Arc<str>, Result<(Vec<Acl>, Stat), Error>>,
+    acls: HashMap<Arc<str>, AclReply>,
     has_candidate: bool,
     /// Whether `at_candidate` is a moment. Nothing changes from then on.
     is_settled: bool,

@@ -85,7 +85,7 @@ impl KnownSizes {
 
     /// Returns whether the size was known.
     fn remove(&mut self, read: ReadId) -> bool {
-        self.current.remove(&read).or(self.previous.remove(&read)).is_some()
+        self.current.remove(&read).is_some() | self.previous.remove(&read).is_some()
     }
 
     #[inline]
