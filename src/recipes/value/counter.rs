@@ -193,6 +193,17 @@ impl<N: Number> Counter<N> {
     /// Adds `summand` to the number. While other processes are faster, tries again, up to the
     /// client's call timeout, 30 s by default.
     ///
+    /// ```
+    /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+    /// use zookeeper_blocking::{Client, recipes::Counter};
+    ///
+    /// let zk = Client::connect(connect_string)?;
+    /// let orders: Counter = Counter::new(&zk, "/app/orders")?;
+    /// let change = orders.add(3)?;
+    /// assert_eq!(change.after, change.before + 3);
+    /// # Ok::<(), zookeeper_blocking::Error>(())
+    /// ```
+    ///
     /// # Errors
     /// * The errors of [`AtomicValue::update`]. If [`applied`](Error::applied) returns
     ///   [`Unknown`](crate::Applied::Unknown), the addition may have been made, and a read cannot
