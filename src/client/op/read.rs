@@ -205,7 +205,7 @@ impl Operation for GetAcl<'_> {
 /// ZooKeeper 3.6.
 ///
 /// Each item succeeds or fails independently. The request as a whole can fail like any other, for
-/// example if a path is invalid or the reply is too large. Since 3.9.7, servers refuse more than
+/// example if a path is invalid or the reply is too large. Since 3.9.7 and 3.8.8, servers refuse more than
 /// 1,000 items or 64 MiB of results by default, with
 /// [`Code::BadArguments`](crate::Code::BadArguments). For the data of many nodes,
 /// [`Client::get_many`](crate::Client::get_many) is simpler.
