@@ -311,7 +311,7 @@ fn incomplete_directory_is_named_by_each_command() {
     Terminal::new().shows(
         r#"
         $ cd $TMP; mkdir -p half/a; touch half/a/{x,zknode.incomplete}; zkctl cp -r @half /one
-        zkctl: [..]/half/a/zknode.incomplete: the directory is incomplete: a copy to it has not finished
+        zkctl: [..]/half/a/zknode.incomplete: the directory is incomplete: a copy to it has not finished, or was not of one moment
         zkctl: /one: 3 created, 0 changed, 0 deleted
         zkctl: /one: nodes may be missing, since the source is incomplete; --allow-incomplete accepts that
         [2]

@@ -9,7 +9,7 @@ fn nothing_is_deleted_by_an_incomplete_export() {
     terminal_with_twins().shows(
         "
         $ zkctl export /from > $TMP/all; head -3 $TMP/all | zkctl mirror -y - /to
-        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off or filtered
         zkctl: this would delete 3 nodes of /to by an incomplete source; --allow-incomplete does it, and `cp -rf` copies without deleting
         [2]
         $ grep -v /b/1 $TMP/all | zkctl mirror -y - /to
@@ -23,9 +23,9 @@ fn nothing_is_deleted_by_an_incomplete_export() {
         zkctl: stdin: the compressed file is cut off
         [2]
         $ zkctl acl set /from/b world:anyone:a; zkctl export /from 2> /dev/null | zkctl mirror -y - /to 2>&1 | head -1; zkctl diff @$TMP/all /to
-        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off or filtered
         $ head -3 $TMP/all | zkctl import - /new
-        zkctl: stdin: the export is incomplete: it has failed, or was cut off
+        zkctl: stdin: the export is incomplete: it has failed, or was cut off or filtered
         zkctl: /new: 3 created, 0 changed, 0 deleted, 1 sequence counter advanced
         zkctl: /new: nodes may be missing, since the source is incomplete; --allow-incomplete accepts that
         [2]

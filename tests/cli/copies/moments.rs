@@ -4,10 +4,11 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use zookeeper_blocking::testing::{Ensemble, Release};
 use zookeeper_blocking::{Client, CreateMode, Version};
 
 use super::proxy_for;
-use crate::support::proxy::{Pick, Way};
+use crate::support::proxy::{Pick, Proxy, Way};
 use crate::support::wire::op;
 use crate::terminal::Terminal;
 
@@ -99,7 +100,53 @@ fn restore_names_the_nodes_in_doubt() {
     Terminal::new().shows(
         r#"
         $ echo '{"path":"/a","format":1,"count":1,"in_doubt":2,"in_doubt_paths":["/a/b"]}' | zkctl import -q -
-        zkctl: /a: this is not one moment, because 2 nodes changed during the read: /a/b, ...
+        zkctl: /a: this is not one moment, because 2 nodes changed during the read: /a/b, ...; children of those may be missing
         "#,
     );
+}
+
+#[test]
+fn mirror_deletes_nothing_by_an_export_in_doubt() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /a/b x
+        $ echo '{"path":"/a","format":1,"count":1,"in_doubt":1,"in_doubt_paths":["/a"]}' >$TMP/out
+        $ zkctl mirror -qy @$TMP/out /a 2>&1 | grep -o 'not one moment\|would delete 1 node'; zkctl ls /a
+        not one moment
+        would delete 1 node
+        b
+        $ zkctl mirror -qy --allow-incomplete @$TMP/out /a 2>/dev/null; zkctl ls /a
+        "#,
+    );
+}
+
+/// Without persistent watches, each copy has the item, or says that it may lack one.
+#[test]
+fn item_that_moves_on_an_old_server_is_not_lost_silently() {
+    let mut losses = 0;
+    for reads_before in 1..=8 {
+        let ensemble = Ensemble::builder().members(1).release(Release::V3_4).start().expect("one");
+        let terminal = Terminal::on(ensemble.connect_string());
+        terminal.shows("$ zkctl set -c /app/a x; zkctl set -c /app/z/1/2/item the-job");
+        let proxy = Proxy::start(ensemble.connect_string().parse().expect("one address"));
+        let connect = proxy.connect_string();
+        let mut mover = terminal
+            .command(r"printf 'rm /app/z/1/2/item\ncreate /app/a/item the-job\n' | zkctl txn");
+        proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), reads_before, move || {
+            assert!(mover.output().expect("a shell").status.success());
+        });
+        let copy = format!(
+            "zkctl -z {connect} mirror -q /app @$TMP/out/ 2>&1; grep -r the-job $TMP/out; ls $TMP/out"
+        );
+        let output = terminal.command(&copy).output().expect("a shell");
+        let text = String::from_utf8_lossy(&output.stdout);
+        if !text.contains("the-job") {
+            losses += 1;
+            assert!(
+                text.contains("not one moment") && text.contains("zknode.incomplete"),
+                "{text}"
+            );
+        }
+    }
+    assert!(losses > 0, "no copy has missed the item");
 }

@@ -68,6 +68,27 @@ fn restore_without_a_login_opens_nothing_to_the_host() {
 }
 
 #[test]
+fn killed_restore_is_finished_also_after_a_restore_to_other_servers() {
+    let terminal = with_safe("$ $bob export /safe >safe.jsonl");
+    let (proxy, connect) = proxy_for(&terminal);
+    let mut killer = terminal.command("kill -9 $(cat $TMP/pid)");
+    proxy.drop_request(op::SET_ACL);
+    proxy.before(Way::ToServer, Pick::Op(op::SET_ACL), 1, move || {
+        killer.output().expect("a shell");
+    });
+    let chroot = terminal.chroot.path();
+    terminal.shows(&format!(
+        "
+        $ cd $TMP; (sh -c 'echo $$ >pid; exec zkctl -z {connect} import -q safe.jsonl /back'; true) 2>/dev/null
+        $ ZKCTL_AUTH=digest:bob:word zkctl acl get /back | grep -c zkctl-restore
+        1
+        $ cd $TMP; zkctl serve -- sh -c 'zkctl set -c {chroot} x && zkctl import -q safe.jsonl {chroot}/back' 2>/dev/null
+        $ cd $TMP; zkctl import -q safe.jsonl /back && ZKCTL_AUTH=digest:bob:word zkctl diff /safe /back
+        "
+    ));
+}
+
+#[test]
 fn counter_that_would_reorder_a_queue_fails_the_restore() {
     Terminal::new().shows(
         r#"

@@ -20,7 +20,7 @@ use crate::transfer::{Location, Purpose, SelectionArgs, export};
 /// first read into $TMPDIR, up to 16 GiB. No moment is found if items move faster than zkctl can read
 /// them for 10 s, if there is no such room, or on servers without persistent watches (before 3.6, and
 /// Keeper). The export is then still written, and a warning and its last line (in_doubt) name the
-/// nodes that have changed. Servers report no change of an ACL alone, so an ACL may be of an earlier
+/// nodes that have changed, or have lost a child. Servers report no change of an ACL alone, so an ACL may be of an earlier
 /// moment than the data of other nodes.
 ///
 /// Ephemeral nodes and quotas are left out, with a note. Servers do not tell which nodes are

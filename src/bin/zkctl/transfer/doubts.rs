@@ -19,16 +19,20 @@ impl Doubts {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
     /// Warns if there is any such node.
     pub(super) fn note(&self, context: &Context, source: &str) -> Result<(), Failure> {
-        if self.count == 0 {
+        if self.is_empty() {
             return Ok(());
         }
         let nodes = counted(usize::try_from(self.count).unwrap_or(usize::MAX), "node");
         let paths = self.paths.join(", ");
         let more = if self.count > self.paths.len() as u64 { ", ..." } else { "" };
         context.note(format_args!(
-            "{source}: this is not one moment, because {nodes} changed during the read: {paths}{more}"
+            "{source}: this is not one moment, because {nodes} changed during the read: {paths}{more}; children of those may be missing"
         ))
     }
 }

@@ -70,7 +70,7 @@ impl Completeness {
     pub(super) fn note_mark(&self, context: &Context) -> Result<(), Failure> {
         let Self::Marked(file) = self else { return Ok(()) };
         context.note(format_args!(
-            "{file}: the directory is incomplete: a copy to it has not finished"
+            "{file}: the directory is incomplete: a copy to it has not finished, or was not of one moment"
         ))
     }
 }

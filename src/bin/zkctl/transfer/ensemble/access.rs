@@ -133,10 +133,10 @@ impl Access {
         Ok(())
     }
 
-    /// Call this when this copy has narrowed its ACLs. Only a copy that has reached all nodes has
-    /// also narrowed those of an earlier one.
-    pub(super) fn forget_login(&self, has_reached_all: bool) {
-        if self.temporary_entry.get().is_some() && (has_reached_all || !self.has_resumed.get()) {
+    /// Call this when this copy has narrowed its ACLs. The password of an earlier copy stays, since
+    /// that copy may have gone to other servers.
+    pub(super) fn forget_login(&self) {
+        if self.temporary_entry.get().is_some() && !self.has_resumed.get() {
             self.password_file.remove();
         }
     }

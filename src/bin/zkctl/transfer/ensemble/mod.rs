@@ -2,6 +2,7 @@
 
 mod access;
 mod acl_reader;
+mod changes;
 mod counters;
 mod overlap;
 mod read;

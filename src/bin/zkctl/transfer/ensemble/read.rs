@@ -1,27 +1,19 @@
 //! The records of a subtree of an ensemble.
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::rc::Rc;
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
 use super::acl_reader::{AclReader, PendingAcls, WalkedNode, has_hidden_hash};
+use super::changes::ChangesSince;
 use super::counters;
 use super::servers::Ensemble;
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
-use crate::transfer::doubts::Doubts;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, NodeKind, Origin, Record, is_below};
 use crate::transfer::side::{Entries, Purpose, Scope};
 use crate::walk::refused_path;
-
-/// Collects the nodes that have changed after a transaction.
-pub(super) struct ChangesSince {
-    pub(super) zxid: i64,
-    pub(super) doubts: Rc<RefCell<Doubts>>,
-}
 
 /// Returns the nodes of a subtree. A target without a root has none.
 pub(super) fn entries<'a>(
@@ -93,13 +85,14 @@ impl TreeReader<'_> {
         let mut left_out = VecDeque::new();
         let mut bytes = 0;
         while nodes.len() + left_out.len() < MAX_NODES && bytes < MAX_BYTES {
-            match self.nodes.next() {
+            let next = self.nodes.next();
+            self.note_change(next.as_ref());
+            match next {
                 Some(Ok((path, ..))) if self.is_system(&path) => {}
                 Some(Ok((path, _, stat))) if stat.is_ephemeral() => {
                     left_out.push_back((nodes.len(), path, Unavailable::Ephemeral));
                 }
                 Some(Ok(node)) => {
-                    self.note_change(&node.0, &node.2);
                     bytes += node.1.len();
                     nodes.push(node);
                 }
@@ -169,7 +162,10 @@ impl TreeReader<'_> {
                     }
                     self.ready.push_back(entry(&self.root, path, data, acl, &stat));
                 }
-                _ => self.gone = Some(path),
+                _ => {
+                    self.changes.iter().for_each(|(changes, _)| changes.add(&path));
+                    self.gone = Some(path);
+                }
             }
         }
         batch.left_out.into_iter().for_each(|(_, path, why)| self.leave_out(path, why));
@@ -214,12 +210,19 @@ impl TreeReader<'_> {
         is_system(&self.client, &self.root, path)
     }
 
-    fn note_change(&self, path: &str, stat: &Stat) {
-        let Some((ChangesSince { zxid, doubts }, pruning)) = &self.changes else { return };
-        if stat.mzxid.max(stat.pzxid) > *zxid
-            && !pruning.contains(&below_root(&self.root, path.into()))
-        {
-            doubts.borrow_mut().add(path);
+    fn note_change(&mut self, next: Option<&Result<WalkedNode, Error>>) {
+        let Some((changes, pruning)) = &mut self.changes else { return };
+        match next {
+            Some(Ok((path, _, stat))) => {
+                let is_copied = !stat.is_ephemeral()
+                    && !is_system(&self.client, &self.root, path)
+                    && !pruning.contains(&below_root(&self.root, path.clone()));
+                changes.visit(path, is_copied.then_some(stat));
+            }
+            Some(Err(error)) => {
+                refused_path(error).into_iter().for_each(|path| changes.visit(path, None));
+            }
+            None => changes.leave(None),
         }
     }
 }

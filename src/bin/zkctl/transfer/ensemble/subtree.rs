@@ -7,7 +7,8 @@ use zookeeper_blocking::{Acl, Code, Error, path};
 
 use super::access::Access;
 use super::acl_reader::has_hidden_hash;
-use super::read::{self, ChangesSince};
+use super::changes::ChangesSince;
+use super::read;
 use super::servers::Ensemble;
 use super::snapshot::{self, Snapshot};
 use super::write::{TreeWriter, needed_below};
@@ -15,7 +16,7 @@ use crate::connect_string::split_servers;
 use crate::connection::max_buffer::DEFAULT_SIZE;
 use crate::context::Context;
 use crate::existence::{catch_up, is_private};
-use crate::failure::Failure;
+use crate::failure::{Failure, NOT_ALLOWED};
 use crate::moment::{ChangeWatch, MAX_WALKS};
 use crate::progress::Progress;
 use crate::retry::repeated;
@@ -58,10 +59,8 @@ impl Subtree {
 
     fn walk<'a>(&self, context: &'a Context, scope: Scope, pruning: &Pruning) -> Entries<'a> {
         self.doubts.take();
-        let changes = self
-            .first_zxid
-            .get()
-            .map(|zxid| ChangesSince { zxid, doubts: Rc::clone(&self.doubts) });
+        let changes =
+            self.first_zxid.get().map(|zxid| ChangesSince::new(zxid, Rc::clone(&self.doubts)));
         read::entries(
             context,
             &self.ensemble,
@@ -182,21 +181,21 @@ impl Side for Subtree {
                     || (path != root && pruning.contains(&read::below_root(&root, path.into())))
             }
         };
-        self.snapshot.take();
         for _ in 0..MAX_WALKS {
+            self.snapshot.take();
             let watch = ChangeWatch::start(context, client, &self.root, is_ignored.clone())?;
             self.first_zxid.set(Some(client.last_zxid()));
-            let Some(watch) = watch else { break };
             let Some(mut snapshot) = self.spool_walk(context, scope, pruning)? else { break };
-            let moment = watch.settle(scope.acl)?;
-            let is_found = moment.is_some();
+            let has_watch = watch.is_some();
+            let moment = watch.map(|watch| watch.settle(scope.acl)).transpose()?.flatten();
+            let is_final = moment.is_some() || !has_watch;
             if let Some(moment) = moment {
                 snapshot.apply(client, moment.changed)?;
                 self.doubts.take();
                 moment.in_doubt.iter().for_each(|path| self.doubts.borrow_mut().add(path));
             }
             self.snapshot.replace(Some(snapshot.into()));
-            if is_found {
+            if is_final {
                 break;
             }
         }
@@ -213,7 +212,13 @@ impl Side for Subtree {
         }
         let path = place(&self.root, path);
         let (acl, _) = repeated(|| self.ensemble.client.get_acl(&path))?;
-        if has_hidden_hash(&acl) { Err(read::hidden_hashes(&path)) } else { Ok(Some(acl)) }
+        if has_hidden_hash(&acl) {
+            let why = format!(
+                "{path}: a new child would inherit this ACL, whose password hashes only those see who may change it; state the child's ACL in the source (zknode.acl, or the field acl), or see --auth-file"
+            );
+            return Err(Failure::Refused { code: NOT_ALLOWED, why });
+        }
+        Ok(Some(acl))
     }
 
     fn is_below_protected_node(&self) -> bool {

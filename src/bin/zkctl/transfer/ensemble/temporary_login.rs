@@ -1,7 +1,7 @@
 //! The login with which a user who has none writes below protected nodes.
 //!
 //! Its password is in the state directory until the copy has narrowed all ACLs again, so that a
-//! second run can finish a copy that was killed.
+//! second run can finish a copy that was killed. After such a kill, it stays there.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

@@ -276,8 +276,7 @@ impl Writer for TreeWriter<'_> {
         // What was read before a failure is written too.
         let written = self.sender.finish();
         if self.widened.clean_up() {
-            let is_recursive = matches!(ending, Ending::Complete | Ending::Partial);
-            self.access.forget_login(is_recursive && written.is_ok() && !context.has_reported());
+            self.access.forget_login();
         }
         drop(self.signal_guard);
         let outcome = left.and(written)?;

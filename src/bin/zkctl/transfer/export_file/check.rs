@@ -64,7 +64,9 @@ impl FileFacts {
     /// Returns why the file is known to lack nodes. Added lines are no reason.
     pub(super) fn incompleteness(&self) -> Option<String> {
         let why = match self.first_lines.cmp(&self.last_lines) {
-            Ordering::Greater => "the export is incomplete: it has failed, or was cut off".into(),
+            Ordering::Greater => {
+                "the export is incomplete: it has failed, or was cut off or filtered".into()
+            }
             Ordering::Less => "the export is incomplete: its first line is missing".into(),
             Ordering::Equal if self.nodes < self.counted => format!(
                 "the export is incomplete or was edited: it has {}, but its count is {}",
