@@ -122,6 +122,22 @@ fn old_parent_of_a_new_node_is_not_older() {
 }
 
 #[test]
+fn search_for_old_nodes_spares_a_held_lock_and_refuses_an_empty_name() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /locks/idle x; zkctl lock /locks/held -- sh -c 'sleep 0.1; zkctl find /locks --older 1ms; zkctl find /locks -e --older 1ms | grep -c /held/'
+        /locks/idle
+        1
+        $ zkctl find /locks/$UNSET --older 1ms
+        [..]/locks/: a name in the path is empty, as from a variable without a value; write /locks if you mean that node
+        [2]
+        $ zkctl find /locks/ --name idle
+        /locks/idle
+        "#,
+    );
+}
+
+#[test]
 fn no_error_quotes_a_password() {
     Terminal::new().shows(
         r#"

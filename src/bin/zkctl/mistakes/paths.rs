@@ -66,7 +66,8 @@ pub(super) fn check(
 ) -> Result<(), String> {
     let has = |id| matches.try_contains_id(id).unwrap_or(false);
     let only_reads = name == "counter" && !has("summand") && !has("set");
-    if takes_empty_names(parent, name) || only_reads {
+    // What `find --older` prints is usually deleted next.
+    if (takes_empty_names(parent, name) && !has("older")) || only_reads {
         return Ok(());
     }
     // A person sees what was typed. The others have zkCli.sh's own rules, which are stricter.
