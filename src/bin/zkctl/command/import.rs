@@ -15,7 +15,7 @@ use crate::transfer::{
 /// export that is cut off is imported as far as it goes, and then fails; if its last line is not
 /// whole, delete that line first. For ACLs and sequence counters, see `zkctl cp --help`.
 /// import deletes nothing; `zkctl mirror @FILE PATH` does. For a directory, use `zkctl cp -r
-/// @DIRECTORY PATH`.
+/// @DIRECTORY PATH`. A restore also brings back the queue items that were finished since the backup.
 ///
 /// A node whose path, data and ACL exceed 1 MiB together needs --max-buffer, and servers that
 /// accept it. That includes a node that was set to just below the limit. A node that is too large
