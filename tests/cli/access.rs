@@ -421,7 +421,7 @@ fn further_clients_of_a_session_have_the_login_of_addauth() {
         zkctl: line 4: [..]not authorized[..]
         [7]
         $ printf '%s\n' 'addauth digest ops:word' close connect 'bench --each -d 10ms /a' | zkctl batch
-        zkctl: line 3: [..]not authorized[..]
+        zkctl: line 4: [..]not authorized[..]
         [7]
         $ printf 'addauth digest ops:word\ncp zk://%s/a /b\n' $ZKCTL_CONNECT | zkctl batch 2>&1 | grep -c 'not authorized'
         1

@@ -47,8 +47,8 @@ fn arguments_arrive_unchanged_or_fail_with_their_line_of_a_batch() {
         done"#;
     let expected = "\
 same
-zkctl: line 2: cannot start a process: nul byte found in provided data
-125
+zkctl: stdin: line 2: this is neither UTF-8 nor UTF-16 with a byte order mark; save the file as UTF-8
+2
 zkctl: line 2: cannot start a process: Argument list too long (os error 7)
 125";
     check_without_terminal(main, expected);

@@ -137,8 +137,7 @@ fn first_session_after_a_read_only_server_is_not_reported_but_its_expiry_is() {
 fn connect_is_not_reported_as_an_expiry() {
     Terminal::new().shows(
         r#"
-        $ for kind in batch 'batch -k' shell zkcli; do printf "sync /\nconnect $ZKCTL_CONNECT\nsync /\nclose\nconnect\nsync /\n" | zkctl $kind 2>&1 | grep -c "new session"; done | xargs
-        0 0 0 0
+        $ for kind in batch 'batch -k' shell zkcli; do printf "sync /\nconnect $ZKCTL_CONNECT\nsync /\nconnect $ZKCTL_CONNECT\nsync /\n" | zkctl $kind; done
         "#,
     );
 }

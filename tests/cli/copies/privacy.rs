@@ -1,7 +1,7 @@
 //! Backups and restores open no protected node to anybody.
 
 use super::proxy_for;
-use crate::support::proxy::{Pick, Way};
+use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wire::op;
 use crate::terminal::{Terminal, indented_once};
 
@@ -69,17 +69,17 @@ fn restore_without_a_login_opens_nothing_to_the_host() {
 
 #[test]
 fn killed_restore_is_finished_also_after_a_restore_to_other_servers() {
-    let terminal = with_safe("$ $bob export /safe >safe.jsonl");
+    let terminal = with_safe("$ $bob rm /safe/key; $bob export /safe >safe.jsonl");
     let (proxy, connect) = proxy_for(&terminal);
-    let mut killer = terminal.command("kill -9 $(cat $TMP/pid)");
-    proxy.drop_request(op::SET_ACL);
-    proxy.before(Way::ToServer, Pick::Op(op::SET_ACL), 1, move || {
-        killer.output().expect("a shell");
-    });
+    proxy.once(Way::ToServer, Pick::Op(op::SET_ACL), 1, Act::Hold);
+    let restore = format!("cd $TMP; exec zkctl -z {connect} import -q safe.jsonl /back");
+    let mut restore = terminal.command(&restore).spawn().expect("a shell");
+    proxy.wait_caught(1);
+    restore.kill().expect("our own child");
+    restore.wait().expect("our own child");
     let chroot = terminal.chroot.path();
     terminal.shows(&format!(
         "
-        $ cd $TMP; (sh -c 'echo $$ >pid; exec zkctl -z {connect} import -q safe.jsonl /back'; true) 2>/dev/null
         $ ZKCTL_AUTH=digest:bob:word zkctl acl get /back | grep -c zkctl-restore
         1
         $ cd $TMP; zkctl serve -- sh -c 'zkctl set -c {chroot} x && zkctl import -q safe.jsonl {chroot}/back' 2>/dev/null

@@ -192,7 +192,7 @@ fn file_without_an_end_is_refused() {
         "whoami --jaas",
         "whoami --client-configuration",
         "whoami --ca",
-        "whoami --ca ca --ca-password-file",
+        "whoami --ca /dev/null --ca-password-file",
         "reconfig --file",
     ] {
         let said = run(&terminal, &format!("ulimit -v 1500000; zkctl {command} /dev/zero"));
