@@ -23,7 +23,7 @@ zk-bench client PEER HOST:PORT WORK N LENGTH SIZE
                                         one measurement; prints its figures
 
 PEER    raw | ours | ours-batch
-WORK    sync-get | sync-set | sync-list: N threads, each waits for its answer
+WORK    sync-get | sync-exists | sync-set | sync-list: N threads, each waits for its answer
         sync-names: as sync-list, but the names stay in one buffer
         pipe-get | pipe-set | pipe-create: one thread, N requests in flight
         watch: N watches, set again when they fire (null server)

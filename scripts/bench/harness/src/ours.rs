@@ -73,6 +73,13 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
             sync(job, || same(zk.get_data(nodes.random())?.0.len(), job.size))
         }
         "sync-first" => first_reads(job),
+        "sync-exists" => {
+            let nodes = Nodes::new(job.size);
+            sync(job, || {
+                let stat = zk.exists(nodes.random())?.ok_or("no node")?;
+                same(stat.data_length.try_into()?, job.size)
+            })
+        }
         "sync-set" => sync(job, || Ok(zk.set_data(&path, data, Version::Any).map(drop)?)),
         "sync-list" => {
             let path = list_node(job.size);

@@ -126,6 +126,7 @@ pub fn all() -> Vec<Cell> {
     let all = [NULL, REAL, FSYNC, NEAR, FAR];
     add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
     add(&[REAL, NEAR, FAR], "sync-first", &[(64, 100)]);
+    add(&[NULL, REAL, NEAR], "sync-exists", &[(64, 100)]);
     add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
     add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
     add(&[NULL, REAL], "sync-names", &[(1, CHILDREN)]);
@@ -255,6 +256,7 @@ impl Cell {
             // Kazoo's driver hangs there.
             "inflight" => peer != "kazoo",
             "sync-names" => peer == "raw",
+            "sync-exists" => peer.starts_with("kezhuw"),
             work if work.starts_with("pipe-mix") => !matches!(peer, "zk08" | "ours-batch"),
             work if work.starts_with("pipe-") => peer != "zk08",
             _ => peer != "ours-batch",

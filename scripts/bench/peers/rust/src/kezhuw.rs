@@ -49,7 +49,7 @@ pub async fn run(job: &Job) -> Result<()> {
     }
     let zk = connect(job).await?;
     let figures = match job.work.as_str() {
-        "sync-get" | "sync-set" | "sync-list" => sync(job, &zk).await?,
+        "sync-get" | "sync-exists" | "sync-set" | "sync-list" => sync(job, &zk).await?,
         "lock" | "lock-sessions" => lock(job, &zk).await?,
         "add" => add(job, &zk).await?,
         work if work.starts_with("pipe-") => pipe(job, &zk).await?,
@@ -70,7 +70,7 @@ async fn close(zk: Client) {
 }
 
 pub fn run_threads(job: &Job, runtime: &Runtime) -> Result<()> {
-    if !matches!(job.work.as_str(), "sync-get" | "sync-set" | "sync-list") {
+    if !matches!(job.work.as_str(), "sync-get" | "sync-exists" | "sync-set" | "sync-list") {
         return Err(NoSuchCall.into());
     }
     let zk = runtime.block_on(connect(job))?;
@@ -108,6 +108,10 @@ impl Target {
     async fn call(&self, zk: &Client) -> Result<()> {
         match self.job.work.as_str() {
             "sync-get" => same(zk.get_data(self.nodes.random()).await?.0.len(), self.job.size),
+            "sync-exists" => {
+                let stat = zk.check_stat(self.nodes.random()).await?.ok_or("no node")?;
+                same(stat.data_length.try_into()?, self.job.size)
+            }
             "sync-set" => Ok(zk.set_data(&self.path, &self.data, None).await.map(drop)?),
             _ => same(zk.list_children(&self.path).await?.len(), self.job.size),
         }
