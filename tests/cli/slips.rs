@@ -131,6 +131,9 @@ fn search_for_old_nodes_spares_a_held_lock_and_refuses_an_empty_name() {
         $ zkctl find /locks/$UNSET --older 1ms
         [..]/locks/: a name in the path is empty, as from a variable without a value; write /locks if you mean that node
         [2]
+        $ zkctl find $UNSET --older 1ms
+        [..]--older needs a path; write / or . if you mean all nodes
+        [2]
         $ zkctl find /locks/ --name idle
         /locks/idle
         "#,

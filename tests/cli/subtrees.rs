@@ -77,7 +77,7 @@ fn nodes_are_found_by_what_they_are() {
         $ zkctl find --children 3
         /app
         $ zkctl find --empty --newer 1h
-        $ zkctl find --older 1h
+        $ zkctl find / --older 1h
         $ zkctl find -L 1 --newer 1h
         /
         /app

@@ -1,6 +1,7 @@
 //! Refuses paths that a variable without a value has changed, and paths that mean something else.
 
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
+use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 use super::Origin;
@@ -67,12 +68,19 @@ pub(super) fn check(
     let has = |id| matches.try_contains_id(id).unwrap_or(false);
     let only_reads = name == "counter" && !has("summand") && !has("set");
     // What `find --older` prints is usually deleted next.
-    if (takes_empty_names(parent, name) && !has("older")) || only_reads {
+    let selects_old_nodes = has("older");
+    if (takes_empty_names(parent, name) && !selects_old_nodes) || only_reads {
         return Ok(());
     }
     // A person sees what was typed. The others have zkCli.sh's own rules, which are stricter.
     let is_strict = !matches!(origin, Origin::Typed | Origin::ZkCliScript)
         && !matches!(name, "delete" | "deleteall");
+    if selects_old_nodes
+        && is_strict
+        && matches.value_source("path") == Some(ValueSource::DefaultValue)
+    {
+        return Err("--older needs a path; write / or . if you mean all nodes".into());
+    }
     let is_sequential = matches!(matches.try_get_one("sequential"), Ok(Some(true)));
     for id in ["path", "paths", "from", "to"] {
         for text in matches.try_get_raw(id).into_iter().flatten().flatten() {
