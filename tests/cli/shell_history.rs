@@ -29,6 +29,7 @@ fn typed_login_stays_out_however_it_is_written() {
         "--json addauth digest me:option",
         "add'auth' digest me:quoted",
         "addauth digest 'me:unclosed",
+        "setAcl /missing auth:me:entry:cdrwa",
         "history",
     ] {
         screen.run(line);
