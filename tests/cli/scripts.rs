@@ -157,10 +157,11 @@ fn saved_text_stays_if_the_editor_fails() {
 fn saved_text_stays_if_the_editor_of_ui_fails() {
     let terminal = Terminal::new();
     terminal.shows("$ zkctl set -c /a old; echo 'echo new >$1; exit 3' >$TMP/fails");
-    let screen = Screen::open(&terminal, 24, "cd $TMP; TMPDIR=. EDITOR='sh fails' zkctl ui /a");
+    let screen =
+        Screen::open(&terminal, 24, "cd $TMP; TMPDIR=/proc/self/cwd EDITOR='sh fails' zkctl ui /a");
     screen.shows_part("││old ");
     screen.press("e");
-    screen.shows_part("your text is in ./zkctl-");
+    screen.shows_part("your text is in /proc/self/cwd/zkctl-");
     terminal.shows("$ cat $TMP/zkctl-*; zkctl get -n /a\nnew\nold");
 }
 

@@ -128,7 +128,7 @@ fn editor_gets_only_a_plain_extension() {
     create(&terminal, &[("/a.json", ""), ("/a.$(b)", "")]);
     terminal.shows(
         "
-        $ for node in /a.json '/a.$(b)'; do EDITOR=basename zkctl edit $node 2>/dev/null; done | sed 's/-[0-9a-f]*/-ID/'
+        $ for node in /a.json '/a.$(b)'; do EDITOR=basename zkctl edit $node 2>/dev/null; done | sed 's/-[0-9a-zA-Z]*/-ID/'
         zkctl-ID.json
         zkctl-ID
         ",

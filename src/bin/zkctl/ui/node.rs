@@ -3,7 +3,7 @@
 use zookeeper_blocking::{Acl, Stat};
 
 use super::pager::Pager;
-use crate::escape::escaped;
+use crate::escape::{escaped, is_control};
 use crate::output::{hex_dump_within, pretty, time};
 
 pub(super) struct NodePane {
@@ -107,7 +107,8 @@ impl NodePane {
             ("changed", vec![time(stat.mtime_ms), format!("by {:#x}", stat.mzxid)]),
         ];
         let acl: Vec<String> = self.acl.iter().map(ToString::to_string).collect();
-        metadata.push(("acl", vec![acl.join(", ")]));
+        // ratatui would leave control characters out.
+        metadata.push(("acl", vec![acl.join(", ").replace(is_control, "\u{fffd}")]));
         if stat.is_ephemeral() {
             let address = address.unwrap_or("(looking for its address)");
             let session = format!("{:#x}", stat.ephemeral_owner);
