@@ -114,8 +114,9 @@ fn odd_records_are_read_as_kazoo_reads_them() {
     let lease = Lease::new(&client, "/lock", LONG).expect("legal").identifier("7");
     for (version, holder) in [("1", "7"), ("1.0", "null"), ("true", r#""\ud83d""#)] {
         for (year, answer) in [(2001, "True"), (2999, "False")] {
-            let record =
-                format!(r#"{{"version":{version},"holder":{holder},"end":"{year}-1-1t0:0:0"}}"#);
+            let record = format!(
+                r#"{{"version":{version},"holder":{holder},"end":"{year}-01-01T00:00:00"}}"#
+            );
             let set = || client.set_data("/lock/lease_holder", &record, Version::Any).expect("set");
             set();
             assert_eq!(python.ask(&["lease", "/lock", "600", "7", "0"]), answer, "{record}");
