@@ -15,6 +15,9 @@ pub(crate) struct Renewals {
     arrivals: VecDeque<Instant>,
     /// The time from which the next arrival is recorded.
     next_record_at: Option<Instant>,
+    /// Whether the machine was suspended since the last renewing reply, which is then older than it
+    /// seems.
+    is_after_suspension: bool,
 }
 
 /// What a reply proves.
@@ -34,8 +37,13 @@ impl Renewals {
             self.forget_before(sent);
             self.arrivals.push_back(now);
             self.next_record_at = Some(now + timeout / 64);
+            self.is_after_suspension = false;
         }
         is_due
+    }
+
+    pub(crate) fn on_suspension(&mut self) {
+        *self = Self { is_after_suspension: true, ..Self::default() };
     }
 
     /// Keeps only the last of the arrivals up to `sent`.
@@ -53,6 +61,10 @@ impl Renewals {
         handshake_at: Instant,
         timeout: Duration,
     ) -> Renewal {
+        if self.is_after_suspension {
+            self.record(sent, now, timeout);
+            return Renewal { from: handshake_at, needs_heartbeat: true };
+        }
         self.forget_before(sent);
         let last = self.arrivals.front().copied().filter(|at| *at <= sent);
         let from = sent.min(last.map_or(handshake_at, |at| at.max(handshake_at)) + timeout / 8);

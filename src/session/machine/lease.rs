@@ -21,6 +21,7 @@ impl<T, W: Clone> Machine<T, W> {
         let time = time.min(self.negotiated_timeout);
         self.lease_start = self.lease_start.and_then(|start| start.checked_sub(time));
         self.resumed_at = Some(now);
+        self.renewals.on_suspension();
         if let Some(link) = &mut self.link {
             link.heartbeat.ping_by(now);
         }
