@@ -32,7 +32,7 @@ fn export_without_marks_is_read_whole() {
         /app/old
         zkctl: stdin: it cannot be checked whether this file is complete: it was written by hand or by an older zkctl
         zkctl: /app: 7 created, 1 changed, 1 deleted
-        $ zkctl export /app | sed -E 's/,"(counter|format|has_acls|count)":\w+|,"data":null//g' | diff $TMP/export.jsonl -
+        $ zkctl export /app | sed -E 's/,"(counter|format|has_acls|count)":\w+|,"data":null|,"inherit_acl":true|,"acl":"world:anyone:cdrwa"//g' | diff $TMP/export.jsonl -
         "#,
     );
 }
@@ -156,7 +156,7 @@ fn export_with_an_unchecked_acl_is_read_whole() {
         r#"
         $ zkctl set -c /app/web/deep/secret kept; zkctl mirror -y @$TMP/export.jsonl /app
         zkctl: /app: 2 created, 0 changed, 0 deleted, 1 sequence counter advanced
-        $ zkctl export /app --exclude '**/secret' | diff $TMP/export.jsonl -
+        $ zkctl export /app --exclude '**/secret' | sed 's/,"inherit_acl":true//' | diff $TMP/export.jsonl -
         "#,
     );
 }
@@ -178,7 +178,7 @@ fn profiles_with_max_buffer_load() {
 fn data_of_serve_has_the_nodes_of_its_export() {
     terminal("fddb9cf3").shows(
         r#"
-        $ zkctl serve --data $TMP/serve -c 'zkctl export /app --exclude "**/secret" | diff $TMP/export.jsonl -; zkctl get /app/web/deep/secret'
+        $ zkctl serve --data $TMP/serve -c 'zkctl export /app --exclude "**/secret" | sed "s/,.inherit_acl.:true//" | diff $TMP/export.jsonl -; zkctl get /app/web/deep/secret'
         zkctl: serving on [..]
         v-web/deep/secret
         "#,
