@@ -88,6 +88,15 @@ fn check_history(world: World, record: Record) {
                     );
                 }
             }
+            // The first finder replaces the fence by 0, and does not hold the lock by that.
+            Change::SetData { path, data: Some(data), .. }
+                if path == MARKER && read(data).0 == 0 =>
+            {
+                match failures.get(&fence) {
+                    Some(&end) => failures.insert(0, end),
+                    None => failures.remove(&0),
+                };
+            }
             Change::SetData { path, .. } if path == MARKER => {
                 let Some(waited) = failures.get(&fence).map(|end| entry.time_ms - end) else {
                     return;
