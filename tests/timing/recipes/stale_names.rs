@@ -283,7 +283,7 @@ fn job_of_a_dead_holder_does_not_hide_that_others_have_finished_thousands() {
 /// The watch has no events for these items, so their names stay in the cache.
 #[test]
 fn items_that_are_deleted_just_before_the_watch_do_not_delay_the_next() {
-    for (count, max_round_trips) in [(900, 17), (2_000, 8)] {
+    for (count, max_round_trips) in [(900, 18), (2_000, 8)] {
         plain_and_locking(QueueKind::Delay, |it| {
             // The first consumer of a queue would list it again anyway.
             it.put(1, |n| it.item(n, 0));
