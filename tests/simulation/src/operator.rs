@@ -109,6 +109,7 @@ pub fn run(world: World, root: &str, allowed: &[Action], end: Duration) {
     thread::sleep(end.saturating_sub(world.now()));
     world.eventually("the operator reaches a server", secs(300), || operator.client().sync("/"));
     world.eventually("the operator can give the permissions back", secs(300), || {
+        operator.note_requeued_items();
         operator.put_back(Duration::MAX);
         !world.zk.tree().values().any(|node| is_restricted(&node.acl))
     });
@@ -117,6 +118,7 @@ pub fn run(world: World, root: &str, allowed: &[Action], end: Duration) {
         thread::spawn(move || {
             loop {
                 thread::sleep(secs(15));
+                operator.note_requeued_items();
                 operator.put_back(Duration::MAX);
             }
         });
@@ -135,6 +137,17 @@ impl Operator {
         for (path, (acl, _)) in due {
             if let Some(node) = self.world.zk.node(&path).filter(|node| is_restricted(&node.acl)) {
                 let _ = self.client().set_acl(&path, acl, node.stat.aversion);
+            }
+        }
+    }
+
+    /// A requeued item has its restricted ACL under a new name.
+    fn note_requeued_items(&mut self) {
+        let parent = |path: &str| path.rsplit_once('/').map(|(parent, _)| parent.to_owned());
+        for (path, _) in self.world.zk.tree().iter().filter(|(_, node)| is_restricted(&node.acl)) {
+            let sibling = self.restricted.iter().find(|(other, _)| parent(other) == parent(path));
+            if let Some(former) = sibling.map(|(_, former)| former.clone()) {
+                self.restricted.entry(path.clone()).or_insert(former);
             }
         }
     }
