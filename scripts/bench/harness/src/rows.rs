@@ -126,7 +126,7 @@ pub fn all() -> Vec<Cell> {
     let all = [NULL, REAL, FSYNC, NEAR, FAR];
     add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
     add(&[REAL, NEAR, FAR], "sync-first", &[(64, 100)]);
-    add(&[NULL, REAL, NEAR], "sync-exists", &[(64, 100)]);
+    add(&[REAL, NEAR], "sync-exists", &[(64, 100)]);
     add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
     add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
     add(&[NULL, REAL], "sync-names", &[(1, CHILDREN)]);
