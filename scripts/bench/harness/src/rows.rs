@@ -257,6 +257,7 @@ impl Cell {
             "inflight" => peer != "kazoo",
             "sync-names" => peer == "raw",
             "sync-exists" => peer.starts_with("kezhuw"),
+            "get-many" => !matches!(peer, "zk08" | "ours-batch"),
             work if work.starts_with("pipe-mix") => !matches!(peer, "zk08" | "ours-batch"),
             work if work.starts_with("pipe-") => peer != "zk08",
             _ => peer != "ours-batch",
