@@ -105,8 +105,8 @@ impl Workload for Queues {
                     let item: String = nodes.remove(&change.path).expect("it was made");
                     *gone.entry(item).or_insert(0) += 1;
                 }
-                // The holder of an item writes a mark.
-                op::SET_DATA => {}
+                // The holder of an item writes a mark, and may check the item's version.
+                op::CHECK | op::SET_DATA => {}
                 _ => {
                     let item = item_in(change.data.as_deref().expect("an item"));
                     *made.entry(item.clone()).or_insert(0) += 1;
