@@ -12,7 +12,7 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, ms};
 use crate::fixtures::nodes::await_watching;
 use crate::fixtures::restore::Backup;
-use crate::support::proxy::{Counts, Proxy, Way};
+use crate::support::proxy::{Counts, Kind, Proxy, Way};
 use crate::support::server::Ensemble;
 use crate::support::wait::eventually;
 use crate::support::wire::op;
@@ -65,7 +65,11 @@ fn counted(env: &TestEnv) -> (Proxy, Client) {
 
 /// Counts the listings with a stat. A locking queue lists its holds that way with its items.
 fn lists(proxy: &Proxy) -> usize {
-    proxy.counts().to_server.ops.get(&op::GET_CHILDREN2).copied().unwrap_or(0)
+    let mut sent = proxy.seen();
+    sent.retain(|frame| (frame.way, frame.kind) == (Way::ToServer, Kind::Op(op::GET_CHILDREN2)));
+    // An item that is held during a heartbeat gets a watch with the same opcode, and a longer path.
+    let shortest = sent.iter().map(|frame| frame.bytes).min().unwrap_or(0);
+    sent.iter().filter(|frame| frame.bytes < shortest + "/entry-0000000000".len()).count()
 }
 
 fn await_no_watch(client: &Client) {
