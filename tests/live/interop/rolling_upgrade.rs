@@ -109,12 +109,18 @@ fn take_turns(recipe: Recipe, libraries: &[Library]) {
         libraries.iter().filter(takes_part).map(|it| (*it, env.proxy(), AtomicUsize::new(0)));
     let contenders = Vec::from_iter(contenders);
     let (is_held, is_over) = (AtomicBool::new(false), AtomicBool::new(false));
+    let started = &AtomicUsize::new(0);
     thread::scope(|threads| {
         for (index, (library, line, turns)) in contenders.iter().enumerate() {
             let (env, contenders, is_held, is_over) = (&env, &contenders, &is_held, &is_over);
             threads.spawn(move || {
                 let _over = OverWhenDropped(is_over);
                 let take_turn = contender(*library, recipe, env, line);
+                // A program whose connection is cut during its start would end.
+                started.fetch_add(1, SeqCst);
+                eventually("all have started", 2 * patience(), || {
+                    started.load(SeqCst) == contenders.len() || is_over.load(SeqCst)
+                });
                 while !is_over.load(SeqCst) {
                     take_turn(&|| {
                         assert!(!is_held.swap(true, SeqCst), "{library:?} holds beside another");
