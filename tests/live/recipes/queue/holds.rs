@@ -60,7 +60,9 @@ fn item_that_another_holds_now_is_not_consumed_let_go_or_written_for() {
             &|held| {
                 let set = held.transaction().set_data("/result", "late", Version::Any).commit();
                 let refused = set.expect_err("not held");
-                assert_eq!(refused.code(), Some(Code::BadVersion), "{refused}");
+                // After a heartbeat, the guard's watch has already reported the deletion.
+                let is_refused = matches!(refused.code(), Some(Code::BadVersion | Code::NoNode));
+                assert!(is_refused, "{refused}");
                 Err(held.release().expect_err("not held"))
             },
         ];
