@@ -13,11 +13,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs zkctl, and writes its exit code to a file. The first argument is the script's trap for
 /// SIGHUP, which the kernel sends only to the leader of the session. The others are zkctl's.
+///
+/// A subshell waits for zkctl, because bash can lose an exit code if a trap interrupts `wait`.
 const SCRIPT: &str = r#"
 trap "$1" HUP
-zkctl --session-timeout 1h "${@:2}" <&0 & pid=$!
-while [ -e /proc/$pid ]; do wait $pid; done
-wait $pid; echo $? >$TMP/partial; mv $TMP/partial $TMP/code
+{
+    (echo $BASHPID >$TMP/pid; exec zkctl --session-timeout 1h "${@:2}")
+    echo $? >$TMP/partial; mv $TMP/partial $TMP/code
+} <&0 &
+wait; wait
 "#;
 
 /// Closes the terminal of `ui`, waits for the end of its session, and returns the exit code.
@@ -45,7 +49,7 @@ fn code_after_hang_up(on_sighup: &str, command: &str) -> String {
 #[ignore = "needs tmux; use scripts/test"]
 fn sighup_of_a_closed_terminal_ends_the_session() {
     for command in ["ui", "batch $TMP/lines"] {
-        let code = code_after_hang_up("kill -HUP $pid", command);
+        let code = code_after_hang_up("kill -HUP $(<$TMP/pid)", command);
         // A draw can fail before the signal arrives.
         assert!(code == "129" || code == "125", "{command}: {code}");
     }
