@@ -76,20 +76,33 @@ impl QueueLayout {
     /// Fails if `path` has an item of another layout.
     pub(crate) fn check_alone(self, client: &Client, path: &str) -> Result<(), Failure> {
         let entries = path::join(path, "entries");
-        for (layout, parent, prefix, styles) in [
-            (Self::Kazoo, &*entries, "entry-", "kazoo, and no --lock-path"),
-            (Self::KazooPlain, path, "entry-", "kazoo-plain"),
-            (Self::Curator, path, "queue-", "curator, curator-delay or curator-id"),
-            (Self::CuratorSimple, path, "qn-", "curator-simple"),
+        for (layout, parent, styles) in [
+            (Self::Kazoo, &*entries, "kazoo, and no --lock-path"),
+            (Self::KazooPlain, path, "kazoo-plain"),
+            (Self::Curator, path, "curator, curator-delay or curator-id"),
+            (Self::CuratorSimple, path, "curator-simple"),
         ] {
-            let is_item =
-                |name: &String| name.starts_with(prefix) && path::sequence(name).is_some();
-            if layout != self && children(client, parent)?.iter().any(is_item) {
+            if layout != self && children(client, parent)?.iter().any(|it| layout.is_item(it)) {
                 return Err(other_layout(path, "has items", &format!("--style {styles}")));
             }
         }
         Ok(())
     }
+
+    fn is_item(self, name: &str) -> bool {
+        let prefix = match self {
+            Self::Kazoo | Self::KazooPlain => "entry-",
+            Self::Curator => "queue-",
+            Self::CuratorSimple => "qn-",
+        };
+        name.starts_with(prefix) && path::sequence(name).is_some()
+    }
+}
+
+/// Whether a node has the name of a queue's item, in any layout.
+pub(crate) fn is_queue_item(name: &str) -> bool {
+    use QueueLayout::{Curator, CuratorSimple, Kazoo};
+    [Kazoo, Curator, CuratorSimple].iter().any(|layout| layout.is_item(name))
 }
 
 fn other_layout(path: &str, state: &str, fitting: &str) -> Failure {

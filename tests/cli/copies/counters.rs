@@ -24,6 +24,40 @@ fn copied_queue_goes_on() {
 }
 
 #[test]
+fn merge_keeps_a_newer_item_that_has_the_name_of_a_copied_one() {
+    Terminal::new().shows(
+        "
+        $ zkctl queue put /q old1 && zkctl queue put /q old2 && zkctl export /q > $TMP/backup
+        $ zkctl rm -r /q && zkctl queue put /q new && zkctl import -qf $TMP/backup
+        zkctl: /q/entries/entry-100-0000000000: not copied, since the queue has another item of this name
+        [4]
+        $ zkctl import -q $TMP/backup /saved && zkctl mv -qf /saved /q
+        zkctl: /q/entries/entry-100-0000000000: not copied, since the queue has another item of this name
+        zkctl: /saved: not deleted, since the copy is incomplete; mv -f continues
+        [4]
+        $ zkctl queue take /saved -- zkctl queue put /q - && for n in 1 2 3; do zkctl queue take /q; echo; done
+        new
+        old2
+        old1
+        ",
+    );
+}
+
+#[test]
+fn merge_overwrites_other_sequential_nodes_and_a_mirror_replaces_items() {
+    Terminal::new().shows(
+        "
+        $ zkctl queue put /q old && zkctl create -s /q/n- old && zkctl export /q > $TMP/backup
+        /q/n-0000000001
+        $ zkctl set /q/n-0000000001 new && zkctl import -qf $TMP/backup && zkctl get /q/n-0000000001
+        old
+        $ zkctl rm -r /q && zkctl queue put /q new && zkctl mirror -q @$TMP/backup /q && zkctl queue take /q
+        old
+        ",
+    );
+}
+
+#[test]
 fn directory_drops_the_counter_of_a_node_that_was_created_again() {
     Terminal::new().shows(
         "

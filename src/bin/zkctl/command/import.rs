@@ -46,7 +46,7 @@ pub(crate) struct Import {
     /// Create the subtree here instead of at its old path. For other servers, use -z or --profile
     path: Option<String>,
 
-    /// Overwrite nodes that exist but differ
+    /// Overwrite the data and the ACL of nodes that differ, but no item of a queue with another
     #[arg(short, long)]
     force: bool,
 

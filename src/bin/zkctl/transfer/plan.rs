@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::iter::Peekable;
 
-use zookeeper_blocking::Acl;
+use zookeeper_blocking::{Acl, path};
 
 use super::inheritance::Inheritance;
 use super::pruning::Pruning;
@@ -14,7 +14,8 @@ use super::selection::{Filter, Presence, Selection};
 use super::side::{Entries, Scope, Side};
 use super::step::{Fields, Goal, Role, SkipReason, Step, Update};
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::{EXISTS, Failure};
+use crate::layouts::is_queue_item;
 
 pub(super) struct Plan<'a> {
     source: Cursor<'a>,
@@ -194,7 +195,7 @@ impl<'a> Plan<'a> {
         let mut changed = differing(Origin::Stated);
         let kept = differing(Origin::Omitted);
         if changed.any() {
-            if let Err(failure) = self.target.side.check_update(&new, changed) {
+            if let Err(failure) = self.check_update(&new, changed) {
                 // The old data must not get the new ACL. The children are still copied.
                 changed = Fields::default();
                 let path = new.path.clone();
@@ -213,6 +214,19 @@ impl<'a> Plan<'a> {
         }
         self.ready.push_back(Step::Update(Update { old, new, changed, kept }));
         Ok(())
+    }
+
+    /// A merge loses no item of a queue. No queue changes an item's data, so other data means
+    /// another item with the same number, as in a queue that was created again.
+    fn check_update(&self, new: &Record, changed: Fields) -> Result<(), Failure> {
+        let target = self.target.side;
+        let is_live = self.goal == Goal::Merge && !target.is_directory();
+        if is_live && changed.data && is_queue_item(path::name(&new.path)) {
+            let path = place(target.root(), &new.path);
+            let why = format!("{path}: not copied, since the queue has another item of this name");
+            return Err(Failure::Refused { code: EXISTS, why });
+        }
+        target.check_update(new, changed)
     }
 
     fn is_same_acl(&self, old: &[Acl], new: &[Acl]) -> Result<bool, Failure> {
