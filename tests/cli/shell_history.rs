@@ -26,6 +26,7 @@ fn typed_login_stays_out_however_it_is_written() {
         "# addauth digest me:comment",
         "pwd # addauth digest me:behind",
         "addAuth digest me:mistyped",
+        "adauth digest me:misspelt",
         "--json addauth digest me:option",
         "add'auth' digest me:quoted",
         "addauth digest 'me:unclosed",
