@@ -438,6 +438,7 @@ impl Drop for Nodes {
 pub struct Chroot {
     path: String,
     server: &'static Node,
+    nodes: &'static Nodes,
     world: World,
 }
 
@@ -472,7 +473,7 @@ impl Chroot {
 impl Drop for Chroot {
     fn drop(&mut self) {
         if thread::panicking() {
-            shared().nodes.report();
+            self.nodes.report();
         }
     }
 }
@@ -480,17 +481,33 @@ impl Drop for Chroot {
 /// A new empty node on the shared server, for one test: other tests neither see nor disturb it.
 #[track_caller]
 pub fn fresh_chroot() -> Chroot {
+    chroot_on(&shared().nodes, shared().servers())
+}
+
+/// The same on a server whose sessions last an hour, so that no heartbeat falls within the test.
+/// A heartbeat makes each guard watch its node.
+#[track_caller]
+pub fn chroot_without_heartbeats() -> Chroot {
+    static SERVER: OnceLock<Server> = OnceLock::new();
+    let server = SERVER.get_or_init(|| Server::with(&Options::new().config("tickTime=1800000")));
+    chroot_on(&server.nodes, server.nodes.list.iter())
+}
+
+#[track_caller]
+fn chroot_on(
+    nodes: &'static Nodes,
+    mut servers: impl ExactSizeIterator<Item = &'static Node>,
+) -> Chroot {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
     // The path contains the test's name, which helps to read the server's log.
     let name = thread::current().name().unwrap_or("unnamed").replace("::", "-");
     let path = format!("/{number}-{name}");
-    let mut servers = shared().servers();
     let server = servers.nth(number as usize % servers.len()).expect("as many");
     let mut raw = server.raw();
     raw.create(&path, b"", 0).expect("a path used once");
     raw.close();
-    Chroot { path, server, world: World::draw() }
+    Chroot { path, server, nodes, world: World::draw() }
 }
 
 /// The server that all non-destructive tests of this process share.

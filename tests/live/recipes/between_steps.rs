@@ -768,7 +768,7 @@ fn item_given_back_or_consumed_is_so_though_the_answer_is_lost() {
 /// Somebody has deleted the hold, and another consumer has the item.
 #[test]
 fn item_that_another_holds_is_not_consumed_though_the_refusal_is_lost() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let (queue, other) = (

@@ -241,7 +241,7 @@ fn acl_is_on_the_seal_too() {
 
 #[test]
 fn delayed_lock_works_in_a_chroot_and_in_a_callback_for_two_round_trips_and_one() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let astray = client.with_chroot("/not/there").expect("legal");

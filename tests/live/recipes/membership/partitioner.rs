@@ -314,7 +314,7 @@ fn lost_answers_leave_one_node_for_each_item_and_none_after() {
 
 #[test]
 fn members_go_on_when_everything_was_removed_under_them() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let client = env.client();
     let member = join(&client, "m");
     let partition = member.acquire().expect("free");
@@ -377,7 +377,7 @@ fn names_that_are_no_part_of_a_path_are_refused() {
 #[test]
 #[ignore = "takes long; use scripts/test"]
 fn acquire_costs_one_look_and_one_round_trip_for_each_item() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let proxy = env.proxy().near();
     let client = env.through(&proxy).connect().expect("serves");
     let member = join(&client, "m");

@@ -84,7 +84,7 @@ fn take_costs_the_same_with_ten_times_the_items() {
     // The reply to a hold has up to 15 more stats. A list of 200 items has 4,800 bytes.
     for (is_locking, requests, bytes) in [(false, 4, 500), (true, 7, 2_500)] {
         for count in [200, 2_000] {
-            let env = TestEnv::new();
+            let env = TestEnv::without_heartbeats();
             let (proxy, client) = counted(&env);
             fill(&queue(&client), count);
             let take = taker(&client, is_locking);

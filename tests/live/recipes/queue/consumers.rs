@@ -456,7 +456,7 @@ fn consumers_share_the_items_of_a_queue() {
 #[test]
 #[ignore = "takes long; use scripts/test"]
 fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let queue = locking(&client);

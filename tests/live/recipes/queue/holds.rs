@@ -97,7 +97,7 @@ fn item_that_another_holds_now_is_not_consumed_let_go_or_written_for() {
 /// Kazoo and Curator make holds that nobody wrote to, and do not write to the item.
 #[test]
 fn item_that_a_consumer_of_kazoo_holds_now_is_not_consumed() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let (client, other) = (env.client(), env.client());
     queue(&client).put("item").expect("put");
     for act in [HeldItem::consume, HeldItem::release] {
@@ -155,7 +155,7 @@ fn item_that_may_only_be_read_and_one_that_is_large_are_held_and_consumed() {
 
 #[test]
 fn several_items_are_held_at_once_each_for_itself() {
-    let env = TestEnv::new();
+    let env = TestEnv::without_heartbeats();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let (queue, other) = (queue(&client), queue(&env.client()));

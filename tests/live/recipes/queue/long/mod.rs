@@ -62,7 +62,7 @@ fn for_variants(is_selected: impl Fn(Variant) -> bool, test: impl Fn(&Setup)) {
         .into_iter()
         .flat_map(|kind| [false, true].map(|is_locking| Variant { kind, is_locking }));
     let fails = |variant: &Variant| {
-        let env = TestEnv::new();
+        let env = TestEnv::without_heartbeats();
         catch_unwind(AssertUnwindSafe(|| test(&Setup::new(&env, *variant)))).is_err()
     };
     let failed: Vec<_> = variants.filter(|variant| is_selected(*variant)).filter(fails).collect();
