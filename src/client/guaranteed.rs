@@ -1,21 +1,21 @@
 //! A delete that is repeated until a server replies, and that spares a newer node of the same name.
 //!
-//! No delete can name a czxid. So each delete but the first follows a read, which must show a node
-//! that already existed when the call began.
+//! Each delete but the first follows a read, which must [show](super::rules::deletion) a node that
+//! already existed when the call began.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::call::Call;
 use crate::client::call::pending::report_unread_failure;
-use crate::client::call::read::Existence;
 use crate::client::op::sealed::Encode;
 use crate::client::op::{self, Version};
+use crate::client::rules::deletion::{OwnNode, Proof, Step};
+use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::Repeat;
 use crate::client::task::background::Background;
 use crate::client::{Client, Scope};
 use crate::error::{Applied, At, Error, Result};
-use crate::path;
 use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 
@@ -46,9 +46,8 @@ impl Client {
     #[doc(alias("guaranteed"))]
     pub fn delete_guaranteed(&self, path: &str, version: impl Into<Version>) -> Result<()> {
         let mut deletion = Deletion {
-            path: path.to_owned(),
+            node: OwnNode::new(path.into(), Proof::NotNewerThan(self.shared().heard_zxid())),
             version: version.into(),
-            known_zxid: self.shared().heard_zxid(),
             unsent_in_epoch: Some(self.shared().epoch_and_state().0),
         };
         // The delete's own checks come before the read.
@@ -69,34 +68,20 @@ impl Client {
 
 #[derive(Debug)]
 struct Deletion {
-    path: String,
+    node: OwnNode,
     version: Version,
-    /// A node that was created after this transaction is newer than the call.
-    known_zxid: i64,
     /// The epoch of the call's session, as long as no delete may have been applied.
     unsent_in_epoch: Option<u64>,
 }
 
 impl Deletion {
     fn request(&self) -> op::Delete<'static> {
-        op::Delete::new(self.path.clone()).version(self.version)
+        op::Delete::new(self.node.path.to_string()).version(self.version)
     }
 
-    fn parent(&self) -> &str {
-        path::parent(&self.path).unwrap_or("/")
-    }
-
-    /// Whether the node is as old as the call, and logs it if not. `created_by` is the node's czxid.
-    /// An unreadable node shows none, but it is not newer than its parent's pzxid.
-    fn may_delete(&self, created_by: Option<i64>, background: &Background) -> bool {
-        let is_old = created_by.is_some_and(|zxid| zxid <= self.known_zxid);
-        if !is_old {
-            let path = &self.path;
-            background.warn(format!(
-                "delete {path}: the node stays, because it may be newer than the call"
-            ));
-        }
-        is_old
+    fn warn_of_spared_node(&self, background: &Background) {
+        let why = "the node stays, because it may be newer than the call";
+        background.warn(format!("delete {}: {why}", self.node.path));
     }
 
     /// Settles a lost reply within the call. In the background, the program's next create could
@@ -111,17 +96,20 @@ impl Deletion {
     }
 
     fn attempt(&mut self, client: &Client, call: &Call<'_>) -> Result<()> {
-        let found = call.read_after_sync(client, || call.exists(client, &self.path))?;
+        let found = call.read_after_sync(client, || call.exists(client, &self.node.path))?;
         let is_first = self.unsent_in_epoch == Some(client.shared().epoch_and_state().0);
         if is_first {
-            self.known_zxid = client.last_zxid();
+            self.node.proof = Proof::NotNewerThan(client.last_zxid());
         } else {
-            let created_by = match found {
-                Existence::Absent => return Ok(()),
-                Existence::Present(stat) => Some(stat.czxid),
-                Existence::Hidden => call.exists(client, self.parent())?.stat().map(|it| it.pzxid),
+            let step = match self.node.after_stat(found, client.session_id()) {
+                Step::Done => return Ok(()),
+                Step::ReadParent => {
+                    self.node.after_parent(call.exists(client, self.node.parent())?)
+                }
+                step => step,
             };
-            if !self.may_delete(created_by, &Background::of(client)) {
+            if step != Step::Delete {
+                self.warn_of_spared_node(&Background::of(client));
                 // Only a czxid proves that the call's own node is gone.
                 let refusal = Error::Refused { code: Code::NoAuth, at: call.at() };
                 return if found == Existence::Hidden { Err(refusal) } else { Ok(()) };
@@ -164,15 +152,13 @@ impl Deletion {
     }
 
     fn delete_after_check(self, background: &Background) {
-        background.exists(self.path.clone(), move |background, found| match found {
-            Ok(Existence::Present(stat)) => self.delete_if_old(background, Some(stat.czxid)),
-            Ok(Existence::Hidden) => {
-                background.exists(self.parent().to_owned(), |background, parent| {
-                    let pzxid = parent.ok().and_then(Existence::stat).map(|stat| stat.pzxid);
-                    self.delete_if_old(background, pzxid);
-                });
+        let node = self.node.clone();
+        background.identify(Ok(node.first_read()), node, |background, _, step| match step {
+            Ok(Step::Delete) => {
+                self.delete_in_session(background, background.scope().shared.epoch_and_state().0);
             }
-            found => self.finish(background, found),
+            Ok(Step::Spare) => self.warn_of_spared_node(background),
+            step => self.finish(background, step),
         });
     }
 
@@ -180,16 +166,10 @@ impl Deletion {
     fn finish<T>(self, background: &Background, result: Result<T>) {
         match result {
             Err(error) if error.is_terminal() => {
-                let error = error.with_at(At::new("delete", self.path));
+                let error = error.with_at(At::new("delete", &*self.node.path));
                 report_unread_failure(&error, &background.scope().shared);
             }
             result => background.warn_of_refusal(result),
-        }
-    }
-
-    fn delete_if_old(self, background: &Background, created_by: Option<i64>) {
-        if self.may_delete(created_by, background) {
-            self.delete_in_session(background, background.scope().shared.epoch_and_state().0);
         }
     }
 }

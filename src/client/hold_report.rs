@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::deletion::DeletedFlag;
+use crate::client::deleted_flag::DeletedFlag;
 use crate::client::session::Session;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::monitor::RecipeChange;

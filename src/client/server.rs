@@ -28,10 +28,9 @@ pub struct ServerVersion {
 impl ServerVersion {
     /// Parses the first line of the reply to `srvr`.
     fn parse(srvr: &str) -> Option<Self> {
-        let line = srvr.lines().find_map(|line| line.strip_prefix("Zookeeper version: "))?;
-        let digits = line.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
-        let mut parts = digits.split('.').map(str::parse);
-        let mut part = || parts.next()?.ok();
+        let text = four_letter::srvr_field(srvr, "Zookeeper version")?;
+        let mut parts = text.split(|c: char| !c.is_ascii_digit() && c != '.').next()?.split('.');
+        let mut part = || parts.next()?.parse().ok();
         Some(Self { major: part()?, minor: part()?, patch: part()? })
     }
 }

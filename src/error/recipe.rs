@@ -7,7 +7,7 @@ use crate::error::Error;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecipeError {
-    /// Another thread cancelled the wait.
+    /// A recipe's `cancel` or a [token](crate::Client::with_cancellation) has ended the call.
     #[doc(alias("CancelledError"))]
     #[error("cancelled")]
     Cancelled,
@@ -22,7 +22,10 @@ pub enum RecipeError {
         awaited: &'static str,
     },
     /// The semaphore's node stores a different number of leases than this handle was created with.
-    #[error("the semaphore has {stored} leases; this handle was created with {own}")]
+    #[error(
+        "the semaphore has {stored} leases; this handle was created with {own}. A program can use \
+         the stored maximum with `follow_max`, and then change it with `set_max`"
+    )]
     #[non_exhaustive]
     LimitMismatch {
         /// The number stored on the semaphore's node.

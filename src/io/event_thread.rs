@@ -77,9 +77,9 @@ fn run_with_repeat_interval(events: &Receiver<Event>, label: &Label, interval: D
                     catch_panic(label, "drop of a state listener", move || drop(listener));
                 }
             }
-            Event::State(state, connection) => {
+            Event::State(state) => {
                 for (_, listener) in &mut listeners {
-                    catch_panic(label, "state listener", || listener(state, connection));
+                    catch_panic(label, "state listener", || listener(state));
                 }
             }
             Event::Repeat(run) => {
@@ -177,10 +177,10 @@ mod tests {
         let heard: [Arc<AtomicUsize>; 2] = Default::default();
         for (id, heard) in (0..).zip(&heard) {
             let heard = heard.clone();
-            let listener = Box::new(move |_, _| _ = heard.fetch_add(1, SeqCst));
+            let listener = Box::new(move |_| _ = heard.fetch_add(1, SeqCst));
             send(&queue, [Event::Listen(ListenerId(id), listener)]);
         }
-        let state = || Event::State(SessionState::Connected, 1);
+        let state = || Event::State(SessionState::Connected);
         send(&queue, [state(), Event::Unlisten(ListenerId(1)), state(), Event::Last]);
         run(&events, &Label::default());
         assert_eq!(heard.map(|heard| heard.load(SeqCst)), [2, 1]);
@@ -195,7 +195,7 @@ mod tests {
             watch(id, move || bomb.is_held())
         };
         let listener = PanicsOnDrop(dropped.clone());
-        let listener = Box::new(move |_, _| listener.is_held());
+        let listener = Box::new(move |_| listener.is_held());
         send(&queue, [bomb(1), Event::Forget(WatchId(1)), bomb(2), fire(2, true)]);
         send(&queue, [Event::Listen(ListenerId(1), listener), Event::Unlisten(ListenerId(1))]);
         // One callback is still registered at the end, and two arrive after the end.

@@ -8,6 +8,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use crate::io::weak_list::push_weak;
+
 /// The methods are called on the IO thread, so they must not block or call the user's code.
 pub(crate) trait GuardHook: Send + Sync {
     /// The client has connected to a server with a quorum.
@@ -32,17 +34,8 @@ pub(crate) struct GuardHooks {
 }
 
 impl GuardHooks {
-    pub(crate) fn add(&self, hook: &Arc<impl GuardHook + 'static>) {
-        let mut hooks = self.all.lock();
-        if hooks.len() == hooks.capacity() {
-            hooks.retain(|hook| hook.strong_count() > 0);
-            // Leave room for as many new hooks as there are live hooks, so that the sweeps take
-            // amortized constant time.
-            let alive = hooks.len();
-            hooks.reserve(alive);
-        }
-        let hook = Arc::downgrade(hook);
-        hooks.push(hook);
+    pub(crate) fn add<H: GuardHook + 'static>(&self, hook: &Arc<H>) {
+        push_weak(&mut self.all.lock(), Arc::<H>::downgrade(hook));
     }
 
     /// Call this after a hook has begun to [need a watch](GuardHook::needs_watch).

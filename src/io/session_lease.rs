@@ -15,10 +15,12 @@
 //!
 //! An ended lease never becomes valid again. If the session turns out to have survived, it gets a
 //! new lease, and everything that depended on the old lease remains lost.
+//!
+//! [`margin`]: crate::session::timing::margin
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::io::handoff::waiters::{Waiters, sleep};
 
@@ -125,26 +127,4 @@ impl SessionLease {
     pub(crate) fn wait(&self, deadline: Instant) -> Option<Loss> {
         sleep([&self.waiters], Some(deadline), || self.loss())
     }
-}
-
-/// Returns the safety margin: the session counts as lost this long before its timeout ends.
-///
-/// The leader decides when a session expires. It learns of this client's requests only when it
-/// pings the client's server, at most half a tick after a request. A session timeout is at least
-/// two ticks, unless the servers are configured otherwise (`minSessionTimeout`). If the client's
-/// server dies before it has reported the requests, the leader therefore starts counting up to a
-/// quarter of the timeout earlier than the client does. A smaller margin lets the leader expire the
-/// session first when a follower dies.
-///
-/// Observers that connect through a follower (`observerMasterPort`) report in two such steps, so
-/// their clients need a session timeout of four ticks.
-///
-/// If the client is idle for longer than half a tick, a report may not mention the client. Then the
-/// leader is behind by the idle time and by half a tick, which together are less than twice the
-/// idle time. So the client sends a [ping](crate::session::heartbeat) after half of the margin.
-///
-/// Source: `Leader.java` (pings every half tick), `LearnerHandler.java` (the reply contains the
-/// session table).
-pub(crate) fn margin(timeout: Duration) -> Duration {
-    timeout / 4
 }

@@ -119,14 +119,6 @@ impl fmt::Debug for Identities {
     }
 }
 
-/// Hides the password hash, as `getACL` does for a client without the permission ADMIN.
-pub(super) fn without_hash(entry: &Acl) -> Acl {
-    match entry.scheme.as_str() {
-        "digest" => Acl::new(entry.permissions, "digest", format!("{}:x", user_of_id(&entry.id))),
-        _ => entry.clone(),
-    }
-}
-
 /// Formats an address as Java does, which does not compress the zeros of an IPv6 address.
 pub(super) fn format_address_like_java(address: IpAddr) -> String {
     match address.to_canonical() {

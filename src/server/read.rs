@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::auth::{Identities, without_hash};
+use super::auth::Identities;
 use super::database::{Database, shuffled};
 use super::reply::{write_multi_end, write_multi_error, write_multi_result_header};
 use super::request::{INVALID_MULTI_CODE, NodeRead, ReadRequest};
@@ -107,7 +107,7 @@ impl ReadContext<'_> {
             match op {
                 OpCode::GetData => w.buffer(node.data.as_deref()),
                 OpCode::GetAcl => {
-                    Acl::encode_all(&node.acl.iter().map(without_hash).collect::<Vec<_>>(), w);
+                    Acl::encode_all(&Vec::from_iter(node.acl.iter().map(Acl::with_hidden_hash)), w);
                 }
                 OpCode::GetAllChildrenNumber => w.i32(length(match &**path {
                     // Apache's server counts the paths that begin with `path` and a slash.

@@ -2,7 +2,7 @@
 //! valid.
 //!
 //! T is the negotiated session timeout. A heartbeat is sent every T/8: the
-//! [margin](crate::io::session_lease::margin) of the lease depends on that interval. Other requests
+//! [margin](super::timing::margin) of the lease depends on that interval. Other requests
 //! do not replace the heartbeat, because ClickHouse Keeper does not renew a session for reads. The
 //! connection counts as dead after 2T/3 without a byte of a reply, busy or idle. The last third is
 //! left to reach another server before the session expires.
@@ -22,17 +22,12 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::backoff::Backoff;
+use crate::session::timing::Timing;
 
 /// The timers of one connection. They read no clock, and use only the `now` that is passed in.
 #[derive(Clone, Debug)]
 pub(crate) struct Heartbeat {
-    /// These durations are T/8, 2T/3, 2T, T/5 and 17T/40. Every turn of the IO loop needs them, so
-    /// they are calculated once.
-    ping_interval: Duration,
-    max_silence: Duration,
-    max_time_without_progress: Duration,
-    time_for_move: Duration,
-    min_silence_before_move: Duration,
+    timing: Timing,
     last_reply: Instant,
     /// When a reply or a burst of events was last completed, and the bytes of events since then.
     last_reply_or_burst: Instant,
@@ -55,18 +50,14 @@ pub(crate) struct Heartbeat {
 
 impl Heartbeat {
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
-        let ping_interval = MAX_PING_INTERVAL.min(timeout / 8);
+        let timing = Timing::of(timeout);
         Self {
-            ping_interval,
-            max_silence: timeout * 2 / 3,
-            max_time_without_progress: timeout * 2,
-            time_for_move: timeout / 5,
-            min_silence_before_move: timeout * 17 / 40,
+            timing,
             last_reply: now,
             last_reply_or_burst: now,
             event_bytes: 0,
             partial_frame_read_at: None,
-            next_ping: now + ping_interval,
+            next_ping: now + timing.ping_interval,
             retry_delay: Duration::ZERO,
             last_progress: now,
             partial_frame_bytes: 0,
@@ -114,7 +105,7 @@ impl Heartbeat {
 
     /// Restarts the heartbeat interval at `from`.
     pub(crate) fn restart_interval(&mut self, from: Instant) {
-        self.next_ping = from + self.ping_interval;
+        self.next_ping = from + self.timing.ping_interval;
     }
 
     /// Makes the next heartbeat due at `at`, unless it is due sooner.
@@ -135,7 +126,7 @@ impl Heartbeat {
     /// adding much to the server's load.
     pub(crate) fn on_throttled(&mut self, now: Instant) {
         self.ping_by(now + self.retry_delay);
-        let backoff = Backoff::new(self.ping_interval / 64, self.ping_interval / 8);
+        let backoff = Backoff::new(self.timing.ping_interval / 64, self.timing.ping_interval / 8);
         self.retry_delay = backoff.after(self.retry_delay);
     }
 
@@ -169,19 +160,17 @@ impl Heartbeat {
         let oldest_ping = self.unanswered_pings.front().copied();
         let owed_since = oldest_request.into_iter().chain(oldest_ping).min()?;
         let silent_since = owed_since.max(self.partial_frame_read_at.unwrap_or(self.last_reply));
-        let at = (silent_since + self.min_silence_before_move)
-            .max(guards_lost_at.checked_sub(self.time_for_move)?);
+        let at = (silent_since + self.timing.min_silence_before_move)
+            .max(guards_lost_at.checked_sub(self.timing.time_for_move)?);
         if at < guards_lost_at { Some(at) } else { None }
     }
 
     fn dead_at(&self) -> Instant {
         let last_read = self.partial_frame_read_at.unwrap_or(self.last_reply_or_burst);
-        (last_read + self.max_silence).min(self.last_progress + self.max_time_without_progress)
+        (last_read + self.timing.max_silence)
+            .min(self.last_progress + self.timing.max_time_without_progress)
     }
 }
-
-/// The longest heartbeat interval. Firewalls silently drop connections that stay idle.
-const MAX_PING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// If a frame is still incomplete after two session timeouts, and fewer than this many bytes of it
 /// have arrived in that time, the connection counts as broken.

@@ -14,6 +14,7 @@
 //! | question | file |
 //! |---|---|
 //! | when is a heartbeat sent, and when does a server count as dead? | [`heartbeat`]; `tick` in [`machine`] sends it |
+//! | which timers follow from the session timeout, and how do they depend on each other? | [`timing`] |
 //! | which server is tried next, and when? | [`search`]; [`hosts`] decides the order |
 //! | which request does a reply answer? | `match_reply` in [`link`] |
 //! | where are reads merged into one request? | [`merge`] |
@@ -30,7 +31,7 @@
 //! the requests in flight fail, oldest first, then the listeners are told the state. So a caller
 //! that was woken with `ConnectionLoss` cannot read the old state `Connected` afterwards.
 
-pub(crate) mod batch;
+pub(crate) mod batch_replies;
 pub(crate) mod counters;
 #[cfg(feature = "sasl")]
 pub(crate) mod digest_md5;
@@ -41,18 +42,19 @@ mod failure;
 pub(crate) mod features;
 pub(crate) mod heartbeat;
 pub(crate) mod hosts;
+mod lease_extensions;
 pub(crate) mod link;
 pub(crate) mod machine;
 pub(crate) mod merge;
 mod outcome;
 pub(crate) mod probing;
 mod read_window;
-mod renewals;
 pub(crate) mod replays;
 mod request;
 pub(crate) mod sasl;
 pub(crate) mod search;
 pub(crate) mod state;
+pub(crate) mod timing;
 pub(crate) mod watches;
 
 pub(crate) use effect::{Disconnect, Effect};

@@ -4,7 +4,7 @@ use crate::proto::body::Body;
 use crate::proto::code::Code;
 use crate::proto::multi;
 use crate::proto::opcode::OpCode;
-use crate::session::batch::{BatchOutcome, BatchReplies};
+use crate::session::batch_replies::BatchReplies;
 use crate::session::failure::Failure;
 
 /// How a request ended.
@@ -35,10 +35,9 @@ impl Outcome {
         };
         match self {
             Self::Reply(reply) => refusal(reply.code, &reply.body),
-            Self::Batch(replies) => replies.each().take(replies.len()).find_map(|it| match it {
-                BatchOutcome::Reply { code, body, .. } => refusal(code, &body),
-                BatchOutcome::Failed(_) => None,
-            }),
+            Self::Batch(replies) => {
+                replies.codes().find_map(|(code, body)| refusal(code, &Body::borrowed(body)))
+            }
             Self::Failed(_) => None,
         }
     }

@@ -225,6 +225,19 @@ fn help_of_lock_has_the_token_on_its_first_screen_and_names_the_page_of_limits()
 }
 
 #[test]
+fn help_of_cp_has_options_on_its_first_screen_and_names_the_page_of_directories() {
+    Terminal::new().shows(&format!(
+        r"
+        $ COLUMNS=80 zkctl cp --help | fold -sw 80 | head -24 | grep -o -e --recursive
+        --recursive
+        $ cd '{}' && head -1 $(zkctl cp --help | grep -o 'src/[a-z_/]*\.md')
+        # Directories under zkctl
+        ",
+        env!("CARGO_MANIFEST_DIR")
+    ));
+}
+
+#[test]
 fn help_says_when_a_quota_warns_and_what_removing_a_barrier_deletes() {
     Terminal::new().shows(
         r"

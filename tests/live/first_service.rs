@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::{Election, Latch, election::CloseMode};
 use zookeeper_blocking::testing::Server;
-use zookeeper_blocking::{Acl, Client, Permissions, Result, op};
+use zookeeper_blocking::{Acl, CancellationToken, Client, Permissions, Result, op};
 
 use crate::support::process::test_name;
 use crate::support::server::{Ward, fresh_chroot, temporary_directory};

@@ -4,6 +4,8 @@
 // Some helpers and imports serve only the tests that need Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
+#[cfg(all(target_os = "linux", feature = "cli"))]
+mod recipe_nodes;
 #[cfg(feature = "serde")]
 mod stored_data;
 #[cfg(all(target_os = "linux", feature = "cli"))]
@@ -18,4 +20,5 @@ mod writer;
 #[cfg(all(target_os = "linux", feature = "cli"))]
 mod zkctl_files;
 
+#[cfg(feature = "serde")]
 use test_support as support;

@@ -5,7 +5,7 @@
 use crate::terminal::Terminal;
 
 /// Returns a terminal with a copy of a release's files in `$TMP`.
-fn terminal(release: &str) -> Terminal {
+pub(crate) fn terminal(release: &str) -> Terminal {
     let terminal = Terminal::new();
     let files = format!("{}/tests/releases/data/{release}", env!("CARGO_MANIFEST_DIR"));
     terminal.shows(&format!("$ cp -R '{files}/.' $TMP"));
@@ -181,6 +181,105 @@ fn data_of_serve_has_the_nodes_of_its_export() {
         $ zkctl serve --data $TMP/serve -c 'zkctl export /app --exclude "**/secret" | sed "s/,.inherit_acl.:true//" | diff $TMP/export.jsonl -; zkctl get /app/web/deep/secret'
         zkctl: serving on [..]
         v-web/deep/secret
+        "#,
+    );
+}
+
+#[test]
+fn copies_with_open_nodes_below_protected_ones_are_read_whole() {
+    for copy in ["export.jsonl", "directory"] {
+        terminal("5c48fe0c").shows(&format!(
+            r#"
+            $ for node in old cache; do zkctl set -c /app/$node kept; done; zkctl mirror -qy @$TMP/{copy} /app
+            $ for node in $(zkctl find /app); do echo $node $(zkctl get $node) $(zkctl acl get $node); done
+            /app top world:anyone:cdrwa
+            /app/acl secret ip:127.0.0.1:cdrwa
+            /app/acl/deep ip:127.0.0.1:cdrwa
+            /app/acl/deep/inherits same ip:127.0.0.1:cdrwa
+            /app/acl/open world:anyone:cdrwa
+            /app/acl/open/below public world:anyone:cdrwa
+            /app/cache kept world:anyone:cdrwa
+            /app/q world:anyone:cdrwa
+            /app/q/n-0000000001 job2 world:anyone:cdrwa
+            /app/web world:anyone:cdrwa
+            /app/web/port 80 world:anyone:cdrwa
+            $ zkctl create -s /app/q/n-
+            /app/q/n-0000000003
+            "#
+        ));
+    }
+}
+
+#[test]
+fn line_that_is_added_below_inherit_acl_is_protected() {
+    terminal("5c48fe0c").shows(
+        r#"
+        $ sed -e 's/"count":10/"count":11/' -e '4a {"path":"/app/acl/deep/new","data":"x"}' $TMP/export.jsonl | zkctl import -q -
+        $ zkctl acl get /app/acl/deep/new
+        ip:127.0.0.1:cdrwa
+        "#,
+    );
+}
+
+#[test]
+fn export_in_doubt_is_read_whole_and_names_its_doubts() {
+    terminal("5c48fe0c").shows(
+        r#"
+        $ zkctl import -q $TMP/export-in-doubt.jsonl
+        zkctl: /app: this is not one moment, because 1 node changed during the read: /app/done[..]
+        $ for node in $(zkctl find /app); do echo $node $(zkctl get $node); done
+        /app
+        /app/done
+        /app/setting new
+        /app/todo
+        /app/todo/job 1
+        "#,
+    );
+}
+
+/// This release marks a directory in doubt like a copy that was killed.
+#[test]
+fn copies_in_doubt_delete_only_on_request() {
+    for copy in ["export-in-doubt.jsonl", "directory-in-doubt"] {
+        terminal("5c48fe0c").shows(&format!(
+            r#"
+            $ zkctl set -c /app/done/job 1; zkctl mirror -qy @$TMP/{copy} /app 2>/dev/null
+            [2]
+            $ zkctl exists /app/done/job
+            $ zkctl mirror -qy --allow-incomplete @$TMP/{copy} /app 2>/dev/null
+            $ for node in $(zkctl find /app); do echo $node $(zkctl get $node); done
+            /app
+            /app/done
+            /app/setting new
+            /app/todo
+            /app/todo/job 1
+            "#
+        ));
+    }
+}
+
+#[test]
+fn profiles_with_every_key_and_relative_files_load() {
+    terminal("5c48fe0c").shows(
+        r#"
+        $ cd $TMP; mkdir zkctl; echo digest:me:secret >zkctl/auth
+        $ sed "/^timeout/i connect = '$ZKCTL_CONNECT'" $TMP/config.toml >$TMP/zkctl/config.toml
+        $ unset ZKCTL_CONNECT; XDG_CONFIG_HOME=$TMP zkctl whoami | sort
+        digest:me
+        ip:127.0.0.1
+        $ unset ZKCTL_CONNECT; XDG_CONFIG_HOME=$TMP zkctl create /a 2>&1 | grep -c no.writes
+        1
+        "#,
+    );
+}
+
+#[test]
+fn data_of_serve_has_the_nodes_and_acls_of_its_export() {
+    terminal("5c48fe0c").shows(
+        r#"
+        $ zkctl serve --data $TMP/serve -c 'zkctl export /app --exclude cache | diff $TMP/export.jsonl -; zkctl get /app/cache'
+        zkctl: serving on [..]
+        left-out
         "#,
     );
 }

@@ -10,6 +10,7 @@
 //! | `/keeper` has nodes that cannot be deleted | `keeper_system_path` |
 //! | a line of `cons` has neither `/` nor `[1]` | `KeeperTCPHandler::dumpStats` |
 //! | a member that shuts down closes its clients' sessions | `KeeperDispatcher::shutdown` |
+//! | a delete leaves the parent's `pzxid`, if the relay has shown it since the last create | `KeeperStorage` |
 //! | a container's owner is `i64::MIN`; see [`Keeper::add_container`] | ClickHouse's pull request 108908 |
 
 use std::collections::HashMap;
@@ -35,6 +36,8 @@ struct State {
     sessions: Vec<(ConnectResponse, SocketAddr)>,
     fatal_requests: Vec<i32>,
     container_czxids: Vec<i64>,
+    /// By a node's czxid, and twice the number of children that it has ever had.
+    pzxids: HashMap<(i64, i32), i64>,
 }
 
 impl Keeper {
@@ -131,7 +134,7 @@ fn relay(mut client: &TcpStream, server: &TcpStream, state: &Mutex<State>) -> Op
         let mut frame = receive(server)?;
         let op = ops_by_xid.lock().expect("no panic").remove(&In(&frame).i32());
         if let Some(op::EXISTS..=op::SET_ACL | op::GET_CHILDREN2) = op {
-            mark_container(&mut frame, &state.lock().expect("no panic").container_czxids);
+            change_stat(&mut frame, &mut state.lock().expect("no panic"));
         }
         let (header, body) = frame.split_at(16);
         match (op, body.strip_prefix(&*Out::new().open_acl().0)) {
@@ -169,13 +172,15 @@ fn is_fatal(op: i32, mut body: In<'_>) -> bool {
 }
 
 /// `reply` ends with a stat, unless it reports an error.
-fn mark_container(reply: &mut [u8], container_czxids: &[i64]) {
+fn change_stat(reply: &mut [u8], state: &mut State) {
     let Some(bytes) = reply.last_chunk_mut::<68>() else { return };
     let mut stat = In(bytes).stat();
-    if container_czxids.contains(&stat.czxid) {
+    if state.container_czxids.contains(&stat.czxid) {
         stat.ephemeral_owner = i64::MIN;
-        bytes.copy_from_slice(&Out::new().stat(&stat).0);
     }
+    let creates = stat.cversion.wrapping_add(stat.num_children);
+    stat.pzxid = *state.pzxids.entry((stat.czxid, creates)).or_insert(stat.pzxid);
+    bytes.copy_from_slice(&Out::new().stat(&stat).0);
 }
 
 fn without_open_entry(set_acl: &[u8]) -> Vec<u8> {

@@ -3,8 +3,9 @@
 //! Each recipe sees only its own nodes. So without these checks, a lock would run beside a lease, and
 //! a list would say "nobody". Persistent nodes are no evidence, except for a queue's items.
 
-use zookeeper_blocking::recipes::Lock;
-use zookeeper_blocking::{Client, op, path};
+use zookeeper_blocking::recipes::lock::{ContenderKind, Lock, parse_contender};
+use zookeeper_blocking::recipes::queue::QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
+use zookeeper_blocking::{Client, Pending, op, path};
 
 use crate::existence::is_private;
 use crate::failure::Failure;
@@ -22,12 +23,31 @@ impl LockLayout {
     /// Fails if `path` has a holder or a waiter of another layout. A holder calls this after it has
     /// created its own node, so that at least one of two rivals finds the other.
     pub(crate) fn check_alone(self, client: &Client, path: &str) -> Result<(), Failure> {
-        let names = children(client, path)?;
+        self.check_names(client, path, &children(client, path)?)
+    }
+
+    /// Sends the first request of [`check_alone`](Self::check_alone), and returns the rest.
+    pub(crate) fn submit_check(
+        self,
+        client: &Client,
+        path: &str,
+    ) -> impl FnOnce() -> Result<(), Failure> {
+        let listing = client.submit(op::GetChildren::new(path.to_owned()));
+        move || match listing.and_then(Pending::wait) {
+            Ok(names) => {
+                self.check_names(client, path, &Vec::from_iter(names.iter().map(str::to_owned)))
+            }
+            // That survives a lost connection, and reports any other error.
+            Err(_) => self.check_alone(client, path),
+        }
+    }
+
+    fn check_names(self, client: &Client, path: &str, names: &[String]) -> Result<(), Failure> {
         let option = if self != Self::KazooLeases
-            && first_ephemeral(client, path, &names, is_hex_id)?.is_some()
+            && first_ephemeral(client, path, names, is_hex_id)?.is_some()
         {
             "--max-leases N"
-        } else if self != Self::CuratorLeases && has_curator_lease(client, path, &names)? {
+        } else if self != Self::CuratorLeases && has_curator_lease(client, path, names)? {
             "--max-leases N --style curator"
         } else if self != Self::Contenders && !Lock::new(client, path)?.contenders()?.is_empty() {
             "no --max-leases"
@@ -43,7 +63,7 @@ fn has_curator_lease(client: &Client, path: &str, names: &[String]) -> Result<bo
         return Ok(false);
     }
     let parent = path::join(path, "leases");
-    let is_lease = |name: &str| name.contains("-lease-");
+    let is_lease = |name: &str| matches!(parse_contender(name), Some((_, ContenderKind::Lease)));
     Ok(first_ephemeral(client, &parent, &children(client, &parent)?, is_lease)?.is_some())
 }
 
@@ -63,7 +83,7 @@ pub(crate) fn check_party(client: &Client, path: &str, own_style: &str) -> Resul
     }
 }
 
-/// Where the items of a queue are, and how their names begin.
+/// Where the items of a queue are, and of which kinds they can be.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum QueueLayout {
     Kazoo,
@@ -75,34 +95,43 @@ pub(crate) enum QueueLayout {
 impl QueueLayout {
     /// Fails if `path` has an item of another layout.
     pub(crate) fn check_alone(self, client: &Client, path: &str) -> Result<(), Failure> {
-        let entries = path::join(path, "entries");
-        for (layout, parent, styles) in [
-            (Self::Kazoo, &*entries, "kazoo, and no --lock-path"),
-            (Self::KazooPlain, path, "kazoo-plain"),
-            (Self::Curator, path, "curator, curator-delay or curator-id"),
-            (Self::CuratorSimple, path, "curator-simple"),
+        for (layout, styles) in [
+            (Self::Kazoo, "kazoo, and no --lock-path"),
+            (Self::KazooPlain, "kazoo-plain"),
+            (Self::Curator, "curator, curator-delay or curator-id"),
+            (Self::CuratorSimple, "curator-simple"),
         ] {
-            if layout != self && children(client, parent)?.iter().any(|it| layout.is_item(it)) {
+            if layout != self && !layout.items(client, path)?.is_empty() {
                 return Err(other_layout(path, "has items", &format!("--style {styles}")));
             }
         }
         Ok(())
     }
 
+    /// Returns the names of the items of the queue at `path`, in any order.
+    pub(crate) fn items(self, client: &Client, path: &str) -> Result<Vec<String>, Failure> {
+        let mut names = children(client, &self.parent_of_items(path))?;
+        names.retain(|name| self.is_item(name));
+        Ok(names)
+    }
+
+    pub(crate) fn parent_of_items(self, path: &str) -> String {
+        if self == Self::Kazoo { path::join(path, "entries") } else { path.to_owned() }
+    }
+
     fn is_item(self, name: &str) -> bool {
-        let prefix = match self {
-            Self::Kazoo | Self::KazooPlain => "entry-",
-            Self::Curator => "queue-",
-            Self::CuratorSimple => "qn-",
+        let kinds: &[_] = match self {
+            Self::Kazoo | Self::KazooPlain => &[Priority],
+            Self::Curator => &[CuratorPriority, Delay, Id],
+            Self::CuratorSimple => &[Simple],
         };
-        name.starts_with(prefix) && path::sequence(name).is_some()
+        kinds.iter().any(|kind| kind.sort_key(name).is_some())
     }
 }
 
 /// Whether a node has the name of a queue's item, in any layout.
 pub(crate) fn is_queue_item(name: &str) -> bool {
-    use QueueLayout::{Curator, CuratorSimple, Kazoo};
-    [Kazoo, Curator, CuratorSimple].iter().any(|layout| layout.is_item(name))
+    [Priority, CuratorPriority, Delay, Id, Simple].iter().any(|kind| kind.sort_key(name).is_some())
 }
 
 fn other_layout(path: &str, state: &str, fitting: &str) -> Failure {
@@ -114,7 +143,7 @@ fn is_hex_id(name: &str) -> bool {
 }
 
 /// Returns no names for a missing node. Survives a lost connection, as the recipes do.
-fn children(client: &Client, path: &str) -> Result<Vec<String>, Failure> {
+pub(crate) fn children(client: &Client, path: &str) -> Result<Vec<String>, Failure> {
     match repeated(|| client.get_children(path)) {
         Err(error) if error.is_no_node() => Ok(Vec::new()),
         names => Ok(names?),

@@ -1,6 +1,6 @@
 //! Finds what a subtree was at one moment, without stopping its writers.
 //!
-//! 1. The caller sets a recursive watch, and walks the subtree.
+//! 1. A recursive watch is set, and the caller walks the subtree.
 //! 2. In rounds, each node that an event has named is read again. A deletion needs no read.
 //! 3. The last reply of a round is a candidate for the moment. It holds if the next round reads each
 //!    node that was unread then, before that node changes again. Other nodes may keep changing.
@@ -22,7 +22,8 @@ use zookeeper_blocking::{
 
 use crate::context::Context;
 use crate::existence::is_private;
-use crate::retry::{is_lost, repeated};
+use crate::failure::Failure;
+use crate::retry::{is_retryable, repeated};
 
 /// A node that has changed since the walk began.
 #[derive(Clone)]
@@ -48,8 +49,31 @@ pub(crate) struct Moment {
     pub(crate) in_doubt: Vec<Arc<str>>,
 }
 
+/// Calls `walk`, and returns what must be applied to the nodes of its last call. It is called again
+/// if events were missed, unless it returns false.
+///
+/// Returns `None` if `walk` returns false, if the servers have no persistent watches, or if each try
+/// has missed events. Changes of the nodes for which `is_ignored` returns true do not count.
+pub(crate) fn find(
+    context: &Context,
+    client: &Client,
+    root: &str,
+    is_ignored: impl Fn(&str) -> bool + Clone + Send + 'static,
+    with_acls: bool,
+    mut walk: impl FnMut() -> Result<bool, Failure>,
+) -> Result<Option<Moment>, Failure> {
+    for _ in 0..MAX_WALKS {
+        let watch = ChangeWatch::start(context, client, root, is_ignored.clone())?;
+        let (true, Some(watch)) = (walk()?, watch) else { break };
+        if let Some(moment) = watch.settle(with_acls)? {
+            return Ok(Some(moment));
+        }
+    }
+    Ok(None)
+}
+
 /// Collects the changes of a subtree, until it is dropped.
-pub(crate) struct ChangeWatch {
+struct ChangeWatch {
     client: Client,
     root: String,
     changes: Arc<Mutex<Changes>>,
@@ -60,7 +84,7 @@ pub(crate) struct ChangeWatch {
 impl ChangeWatch {
     /// Watches the nodes at and below `root`, except those for which `is_ignored` returns true.
     /// Returns `None` if the servers have no persistent watches.
-    pub(crate) fn start(
+    fn start(
         context: &Context,
         client: &Client,
         root: &str,
@@ -94,16 +118,16 @@ impl ChangeWatch {
 
     /// Call this after the walk. Returns `None` if events may have been missed, so that the walk has
     /// to begin again.
-    pub(crate) fn settle(self, with_acls: bool) -> Result<Option<Moment>, Error> {
+    fn settle(self, with_acls: bool) -> Result<Option<Moment>, Error> {
         let deadline = Instant::now() + MAX_SEARCH_TIME;
         let mut round = Vec::new();
         for count in 1.. {
             round = match self.read_round(round, with_acls) {
-                Err(error) if is_lost(&error) => return Ok(None),
+                Err(error) if is_retryable(&error) => return Ok(None),
                 next => next?,
             };
             let mut changes = self.changes.lock();
-            if let Some(error) = changes.error.take().filter(|error| !is_lost(error)) {
+            if let Some(error) = changes.error.take().filter(|error| !is_retryable(error)) {
                 return Err(error);
             }
             if changes.has_gap {
@@ -298,4 +322,4 @@ const MAX_CHANGED_NODES: usize = 1_000_000;
 const MAX_CHANGED_BYTES: usize = 512 << 20;
 
 /// How often a subtree is walked, if each try misses events.
-pub(crate) const MAX_WALKS: usize = 3;
+const MAX_WALKS: usize = 3;

@@ -25,8 +25,8 @@ use serde::{Deserialize, Deserializer};
 use toml::{Spanned, Value};
 
 use crate::failure::Failure;
-use crate::text_file;
 use crate::units::{buffer_size, check_comma, duration_with_any_comma};
+use crate::{home, text_file};
 
 /// The settings of one ensemble. They are named like the options.
 #[derive(Deserialize, Default, Clone, Debug)]
@@ -159,7 +159,12 @@ impl Profiles {
             None => Profile::default(),
             Some(name) => file.profile.remove(&name).ok_or_else(|| {
                 let known: Vec<&str> = file.profile.keys().map(String::as_str).collect();
-                problem(None, &format!("there is no profile {name:?}, only: {}", known.join(", ")))
+                let others = if known.is_empty() {
+                    "nor any other (zkctl --help shows one)".to_owned()
+                } else {
+                    format!("only: {}", known.join(", "))
+                };
+                problem(None, &format!("there is no profile {name:?}, {others}"))
             })?,
         };
         chosen.find_files(&path).map_err(|name| problem(None, &format!("{name} is empty")))?;
@@ -216,7 +221,7 @@ impl Profile {
             if is_empty(file) {
                 return Err(name);
             }
-            *file = text_file::expand(&*file);
+            *file = home::expand(&*file);
             let beside = config.parent().unwrap_or(config).join(&*file);
             if beside.exists() || !file.exists() {
                 *file = beside;

@@ -14,7 +14,7 @@ pub(crate) struct Progress(ProgressBar);
 
 impl Progress {
     pub(crate) fn new(context: &Context, what: String) -> Self {
-        if !context.output.has_progress {
+        if !context.output.has_progress.get() {
             return Self(ProgressBar::hidden());
         }
         let bar = ProgressBar::new_spinner();
@@ -27,13 +27,12 @@ impl Progress {
         Self(bar)
     }
 
-    /// Like [`new`](Self::new), for a command that also prints records. Hides the line if stdout is
-    /// a terminal, so that the two do not mix.
-    pub(crate) fn beside_records(context: &Context, what: String) -> Self {
+    /// Hides all further progress lines of a command that prints records, if stdout is a terminal.
+    /// That terminal may lead to a file, as with `docker exec -t`, where a progress line would
+    /// become a part of the first record.
+    pub(crate) fn hide_beside_records(context: &Context) {
         if context.output.is_terminal {
-            Self(ProgressBar::hidden())
-        } else {
-            Self::new(context, what)
+            context.output.has_progress.set(false);
         }
     }
 

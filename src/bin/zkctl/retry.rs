@@ -2,8 +2,8 @@
 
 use zookeeper_blocking::Error;
 
-/// Whether the request or its answer was lost.
-pub(crate) fn is_lost(error: &Error) -> bool {
+/// Whether the request or its answer was lost, so that another try can succeed.
+pub(crate) fn is_retryable(error: &Error) -> bool {
     error.is_transient() || matches!(error, Error::SessionExpired { .. })
 }
 
@@ -11,7 +11,7 @@ pub(crate) fn is_lost(error: &Error) -> bool {
 pub(crate) fn repeated<T>(mut step: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
     for _ in 1..MAX_TRIES {
         match step() {
-            Err(error) if is_lost(&error) => {}
+            Err(error) if is_retryable(&error) => {}
             result => return result,
         }
     }

@@ -5,7 +5,7 @@ use zookeeper_blocking::recipes::NameStyle;
 
 #[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Style {
-    /// Kazoo, and those that use this crate
+    /// Kazoo, and programs that use the crate zookeeper-blocking
     #[default]
     Kazoo,
     /// Curator

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use crate::io::clean_ups::{CleanUp, CleanUps};
 
-/// The running calls of a handle and its clones, which can be cancelled together.
+/// The running calls of a handle and its clones, or of a
+/// [token](crate::client::cancellation), which can be cancelled together.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cancel(Arc<CancelState>);
 
@@ -21,15 +22,15 @@ struct CancelState {
 #[derive(Debug)]
 struct RunningCall {
     thread: Thread,
-    /// The client's count of unfinished clean-ups.
-    clean_ups: Arc<CleanUps>,
+    /// The client's count of unfinished clean-ups. `None` if the call has nothing to release.
+    clean_ups: Option<Arc<CleanUps>>,
     /// Set once the call is cancelled. From then on the call only releases what it holds, so it
     /// counts as a clean-up.
     clean_up: Option<CleanUp>,
 }
 
 /// Keeps a running call registered with a [`Cancel`].
-pub(super) struct CancelRegistration<'a> {
+pub(crate) struct CancelRegistration<'a> {
     state: &'a CancelState,
     cancel_count_at_start: u64,
 }
@@ -42,15 +43,26 @@ impl Cancel {
         let mut running_calls = self.0.running_calls.lock();
         self.0.cancel_count.fetch_add(1, Ordering::SeqCst);
         for call in &mut *running_calls {
-            call.clean_up = Some(call.clean_ups.begin());
+            call.clean_up = call.clean_ups.as_ref().map(CleanUps::begin);
             call.thread.unpark();
         }
     }
 
-    pub(super) fn register(&self, clean_ups: &Arc<CleanUps>) -> CancelRegistration<'_> {
+    pub(in crate::client) fn was_ever_cancelled(&self) -> bool {
+        self.0.cancel_count.load(Ordering::SeqCst) != 0
+    }
+
+    pub(in crate::client) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub(in crate::client) fn register(
+        &self,
+        clean_ups: Option<&Arc<CleanUps>>,
+    ) -> CancelRegistration<'_> {
         let mut running_calls = self.0.running_calls.lock();
         let thread = thread::current();
-        let clean_ups = clean_ups.clone();
+        let clean_ups = clean_ups.cloned();
         running_calls.push(RunningCall { thread, clean_ups, clean_up: None });
         CancelRegistration {
             state: &self.0,

@@ -13,10 +13,11 @@ use crate::client::call::Call;
 use crate::client::call::pending::Pending;
 use crate::client::chroot::Chroot;
 use crate::client::op::{self, Operation, Version};
+use crate::client::rules::existence::Existence;
 use crate::client::rules::reread::{must_confirm_absence, tolerate_refused_sync};
 use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
-use crate::client::watch::queue::WatchQueue;
+use crate::client::watch::watch_queue::WatchQueue;
 use crate::client::watch::{ArmedWatch, Watch, Watcher};
 use crate::error::{Error, Result};
 use crate::path;
@@ -27,52 +28,12 @@ use crate::proto::stat::Stat;
 pub(crate) trait Read: Operation {}
 
 impl Read for op::AddWatch<'_> {}
+impl Read for op::Exists<'_> {}
 impl Read for op::GetAcl<'_> {}
 impl Read for op::GetChildren<'_> {}
 impl Read for op::GetChildrenWithStat<'_> {}
 impl Read for op::GetData<'_> {}
 impl Read for op::GetEphemerals<'_> {}
-
-/// Whether a node exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Existence {
-    Absent,
-    /// It exists, but this client may not read it. The server has returned no stat, and has set no
-    /// watch.
-    Hidden,
-    Present(Stat),
-}
-
-impl Existence {
-    /// Interprets the reply to an `exists`.
-    pub(crate) fn of(reply: Result<Option<Stat>>) -> Result<Self> {
-        match reply {
-            Err(error) if error.code() == Some(Code::NoAuth) => Ok(Self::Hidden),
-            reply => Ok(reply?.map_or(Self::Absent, Self::Present)),
-        }
-    }
-
-    pub(crate) fn exists(self) -> bool {
-        self != Self::Absent
-    }
-
-    /// Returns the stat of a node that exists and is not hidden.
-    pub(crate) fn stat(self) -> Option<Stat> {
-        match self {
-            Self::Present(stat) => Some(stat),
-            Self::Absent | Self::Hidden => None,
-        }
-    }
-
-    /// Whether this may be the node that the transaction `czxid` has created.
-    pub(crate) fn may_have_czxid(self, czxid: i64) -> bool {
-        self.exists() && self.stat().is_none_or(|stat| [stat.czxid, UNKNOWN_CZXID].contains(&czxid))
-    }
-}
-
-/// The placeholder for a czxid that cannot be found out: the reply to the create was lost, and this
-/// client may not read the node.
-pub(crate) const UNKNOWN_CZXID: i64 = 0;
 
 /// An `exists` that was sent without waiting.
 pub(crate) struct PendingExists(Pending<Option<Stat>>, Option<Watch>);
@@ -290,7 +251,7 @@ impl Call<'_> {
         self.progress.synced_session.set(Some(session_key(client)));
     }
 
-    fn is_synced(&self, client: &Client) -> bool {
+    pub(super) fn is_synced(&self, client: &Client) -> bool {
         self.progress.synced_session.get() == Some(session_key(client))
     }
 

@@ -44,6 +44,22 @@ fn settings_of_a_java_client_are_taken_over() {
 }
 
 #[test]
+fn config_without_credentials_takes_the_trust_store_but_not_the_key_store() {
+    let file = std::env::temp_dir().join(format!("zk-{}-client.properties", std::process::id()));
+    let properties = "zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location=ca.pem\n\
+        zookeeper.ssl.keyStore.location=me.pem\nzookeeper.sasl.clientconfig=Service";
+    std::fs::write(&file, properties).unwrap();
+    let builder = ClientBuilder::new("a").java_config_without_credentials(&file);
+    std::fs::remove_file(&file).unwrap();
+    let (tls, sasl) = builder.unwrap().security_settings();
+    let tls = format!("{:?}", tls.unwrap());
+    assert!(tls.contains("ca.pem") && !tls.contains("me.pem"), "{tls}");
+    assert!(sasl.is_none());
+    let missing = ClientBuilder::new("a").java_config_without_credentials(&file);
+    assert!(matches!(missing, Err(Error::Invalid { .. })));
+}
+
+#[test]
 fn section_of_the_jaas_file_can_be_chosen_and_switched_off() {
     let sasl = |properties| read(properties, JAAS).unwrap().security_settings().1;
     let service = format!("{:?}", sasl("zookeeper.sasl.clientconfig=Service"));

@@ -29,8 +29,6 @@ pub(crate) struct SessionConnection {
 pub(crate) enum WatchCoverage {
     /// The reader is notified of changes, but only until the client reconnects.
     ChangesUntilReconnect,
-    /// The reader is notified of changes and of reconnects, and treats both as events.
-    ChangesAndReconnects,
     /// The reader is notified of changes in a tree, which it can afford to read at this `interval`.
     /// `reports_reconnects` is true if it uses a persistent watch.
     Tree { interval: Duration, reports_reconnects: bool },
@@ -46,9 +44,7 @@ pub(crate) enum WatchCoverage {
 impl WatchCoverage {
     fn interval(self) -> Duration {
         match self {
-            Self::ChangesUntilReconnect | Self::ChangesAndReconnects | Self::Deletion => {
-                REREAD_INTERVAL
-            }
+            Self::ChangesUntilReconnect | Self::Deletion => REREAD_INTERVAL,
             Self::Tree { interval, .. } | Self::DeletionEvery(interval) => interval,
             Self::NoEvents => UNREADABLE_POLL_INTERVAL,
         }
@@ -116,6 +112,11 @@ impl Reread {
         self.deadline
     }
 
+    /// Returns the number of the last read's connection.
+    pub(crate) fn connection_number(&self) -> u64 {
+        self.connection.number
+    }
+
     /// Whether the last read has set a watch for the node's deletion, on the connection with this
     /// number.
     pub(crate) fn reports_deletion_on(&self, connection: u64) -> bool {
@@ -181,7 +182,6 @@ mod tests {
         let start = Instant::now();
         for (coverage, seconds, after_reconnect) in [
             (WatchCoverage::ChangesUntilReconnect, 20, Some(RereadReason::Reconnect)),
-            (WatchCoverage::ChangesAndReconnects, 20, None),
             (tree(20, false), 20, Some(RereadReason::Reconnect)),
             (tree(100, true), 100, None),
             (WatchCoverage::Deletion, 20, None),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 
 use crate::backoff::Backoff;
-use crate::client::retry::RetryPolicy;
+use crate::client::retry_policy::RetryPolicy;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};
 use crate::proto::code::Code;

@@ -4,8 +4,9 @@
 //! final reply. After a failure, [`Attempts`] decides whether to retry.
 
 use crate::client::call::Call;
-use crate::client::call::read::{Existence, Read};
+use crate::client::call::read::Read;
 use crate::client::op::{self, Operation};
+use crate::client::rules::existence::Existence;
 use crate::client::rules::reread::tolerate_refused_sync;
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit};
 use crate::client::task::background::Background;

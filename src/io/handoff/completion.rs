@@ -128,6 +128,11 @@ impl Completion {
             .filter(|slot| slot.has_callback() || slot.lasting_effect != LastingEffect::None)
     }
 
+    /// See [`Slot::is_blocking`].
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.0.as_ref().is_some_and(|slot| slot.is_blocking)
+    }
+
     pub(crate) fn is_pipelined(&self) -> bool {
         self.0.as_ref().is_some_and(|slot| slot.is_pipelined)
     }

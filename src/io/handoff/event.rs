@@ -11,7 +11,7 @@ use crossbeam_channel::Sender;
 pub(crate) type WatchCallback = Box<dyn FnMut(WatchedEvent) + Send>;
 
 /// A state listener. It gets the values of [`Event::State`].
-pub(crate) type StateCallback = Box<dyn FnMut(SessionState, u64) + Send>;
+pub(crate) type StateCallback = Box<dyn FnMut(SessionState) + Send>;
 
 /// The tasks of the event thread.
 pub(crate) enum Event {
@@ -22,7 +22,7 @@ pub(crate) enum Event {
         event: WatchedEvent,
         last: bool,
     },
-    /// Pass an event to a shared watcher, whose callback is not registered.
+    /// Call a callback that is not registered, such as a shared watcher.
     FireShared(Box<dyn FnOnce() + Send>),
     Forget(WatchId),
     Complete {
@@ -31,8 +31,7 @@ pub(crate) enum Event {
     },
     Listen(ListenerId, StateCallback),
     Unlisten(ListenerId),
-    /// A new state, and the number of the client's latest connection at that time.
-    State(SessionState, u64),
+    State(SessionState),
     /// Call this every few seconds, until it returns false.
     Repeat(Box<dyn FnMut() -> bool + Send>),
     /// A warning from a background request, logged on the event thread.

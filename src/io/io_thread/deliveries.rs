@@ -81,6 +81,8 @@ impl Deliveries {
     pub(super) fn store_event(&mut self, id: WatchId, sink: Sink, event: WatchedEvent, last: bool) {
         match sink {
             Sink::Callback { .. } | Sink::TrackedCallback { .. } => {
+                // The callback of a tracked watch must find its queue ended.
+                drop(sink);
                 let _ = self.shared.events.send(Event::Fire { id, event, last });
             }
             Sink::Shared(watcher) => {

@@ -555,7 +555,7 @@ fn lease_says_why_it_ended() {
 }
 
 fn session_margin() -> Duration {
-    crate::io::session_lease::margin(TIMEOUT)
+    crate::session::timing::margin(TIMEOUT)
 }
 
 #[test]

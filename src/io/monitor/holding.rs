@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use crate::io::monitor::dispatch::Dispatcher;
 use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent};
 use crate::io::session_lease::{Loss, SessionLease};
+use crate::io::weak_list::push_weak;
 
 /// The fields that all [`RecipeEvent`]s of one lock wait or one guard share, and the dispatcher
 /// that reports these events.
@@ -81,12 +82,7 @@ impl Holdings {
         let acquired_at = Instant::now();
         let has_ended = AtomicBool::new(false);
         let holding = Arc::new(Holding { subject, lease, acquired_at, has_ended });
-        let mut list = self.0.lock();
-        if list.len() == list.capacity() {
-            list.retain(|holding| holding.strong_count() > 0);
-        }
-        list.push(Arc::downgrade(&holding));
-        drop(list);
+        push_weak(&mut self.0.lock(), Arc::downgrade(&holding));
         // The lease may have ended before the holding was in the list.
         if let Some(loss) = holding.lease.loss() {
             holding.lose(loss);

@@ -8,6 +8,23 @@ use std::time::{Duration, Instant};
 use crate::security::{DeadlineSocket, Security};
 use crate::session::hosts::Host;
 
+/// Returns the value of the line `NAME: VALUE` in a server's reply to the
+/// [four-letter word](crate::four_letter_word) `srvr`.
+///
+/// Returns `None` if there is no such line. A server that does not serve requests, for example
+/// because it has no quorum, sends none of these lines.
+///
+/// ```
+/// use zookeeper_blocking::srvr_field;
+///
+/// let reply = "Zxid: 0x200000005\nMode: follower\nNode count: 5\n";
+/// assert_eq!(srvr_field(reply, "Mode"), Some("follower"));
+/// assert_eq!(srvr_field(reply, "Node"), None);
+/// ```
+pub fn srvr_field<'a>(reply: &'a str, name: &str) -> Option<&'a str> {
+    reply.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).map(str::trim)
+}
+
 /// Sends `word` to a server and reads the whole reply, until `deadline`.
 ///
 /// This also blocks while it resolves the host name, which has no deadline. Do not call it on the

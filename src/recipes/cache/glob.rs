@@ -4,12 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::client::Client;
 use crate::client::call::Call;
 use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
 use crate::recipes::cache::history::{GlobNews, History};
+use crate::recipes::cache::out_of_order::Position;
 use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
 use crate::recipes::common::target::Target;
@@ -24,7 +27,6 @@ use crate::recipes::common::waitable::Waitable;
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-/// use std::time::Duration;
 /// use zookeeper_blocking::{Client, Version, recipes::{Glob, cache::GlobChange}};
 ///
 /// let zk = Client::connect(connect_string)?;
@@ -33,7 +35,7 @@ use crate::recipes::common::waitable::Waitable;
 /// let addresses = Glob::open(&zk, "/svc/*/addr")?;
 /// let mut zxid = 0; // or the zxid that the last run of this program saved in a file
 /// loop {
-///     let news = addresses.wait_timeout(zxid, Duration::MAX)?;
+///     let news = addresses.wait(zxid)?;
 ///     for change in &news.changes {
 ///         match change {
 ///             GlobChange::Created { path, node } | GlobChange::Changed { path, node } => {
@@ -53,8 +55,9 @@ use crate::recipes::common::waitable::Waitable;
 /// * A program that always passes the last [`zxid`](GlobNews::zxid) gets the latest data of each
 ///   matching node, across restarts, lost connections and expired sessions. Transactions are
 ///   reported in order, each with all nodes whose latest data it has written.
-/// * A deletion that happens while a `Glob` is open is reported once, to one of its callers, unless
-///   the node is created again first.
+/// * A deletion that happens while a `Glob` is open is reported once to each clone, unless the
+///   node is created again first. A new clone gets the deletions that no clone had reported when it
+///   was made. If threads share one handle, each deletion goes to only one of them.
 /// * If children of a node were created or deleted after `zxid` while no `Glob` was open, that node
 ///   is reported as [`Unclear`](super::GlobChange::Unclear). Every node that was deleted in that
 ///   time is below such a node.
@@ -77,7 +80,7 @@ use crate::recipes::common::waitable::Waitable;
 /// * To report changes of ACLs, or to distinguish a deleted node from a node that this client may
 ///   no longer read. Such a node is reported as deleted, and as created once it may be read. These
 ///   changes, and writes in between, are found late, as in a [`Cache`](super::Cache). They are
-///   reported once, to one caller, and not in the order of transactions. A `Glob` that is opened
+///   reported like deletions, and not in the order of transactions. A `Glob` that is opened
 ///   later cannot report them, so after a change of ACLs, start the new `Glob` from the zxid 0.
 /// * To report changes while the reply for one node exceeds
 ///   [`max_reply`](crate::ClientBuilder::max_reply). Like a `Cache`, a `Glob` then logs a warning,
@@ -90,12 +93,13 @@ use crate::recipes::common::waitable::Waitable;
 /// A `Glob` costs as much as a [`Cache`](super::Cache) of the matching nodes and the nodes above
 /// them, up to the first wildcard: one watch, and memory for the data. Each `open` reads all these
 /// nodes, so keep the handle. A `Glob` works with the same servers as a cache. Dropping the last
-/// clone ends it.
-#[derive(Clone)]
+/// clone ends it. For a clone that does not ask, it keeps the paths of up to 10,000 deletions.
 pub struct Glob {
     target: Target,
     tree: Arc<Waitable<Tree>>,
     pattern: Arc<str>,
+    /// Locked only while the tree is locked.
+    position: Mutex<Position>,
     /// Dropping it ends the task.
     _task: Arc<TaskHandle>,
 }
@@ -136,10 +140,11 @@ impl Glob {
         let root = Arc::<str>::from(parsed.root());
         let parsed = Arc::new(parsed);
         let history = History::new(parsed.clone(), root.clone());
+        let position = Mutex::new(history.latest_position());
         let tree = Arc::new(Waitable::new(Tree::with_history(history)));
         let task = TreeSync::start(client, &root, tree.clone(), Some(parsed), None, is_awaited)?;
         let target = Target::of(client.clone(), root, [].into());
-        Ok(Self { target, tree, pattern: pattern.into(), _task: task })
+        Ok(Self { target, tree, pattern: pattern.into(), position, _task: task })
     }
 
     /// Whether the client is connected and has read every change that a watch event has reported;
@@ -173,22 +178,22 @@ impl Glob {
         }
     }
 
-    /// Waits for the next changes after the transaction `from`, up to the client's call timeout
-    /// (30 s by default). With 0, returns the matching nodes of the oldest transaction. To get the
-    /// next nodes, pass the returned [`zxid`](GlobNews::zxid).
+    /// Waits for the next changes after the transaction `from`, without a time limit, also during
+    /// an outage. With 0, returns the matching nodes of the oldest transaction. To get the next
+    /// nodes, pass the returned [`zxid`](GlobNews::zxid).
     ///
     /// # Errors
-    /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if nothing changed.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`cancel`](Self::cancel).
     /// * [`Error::Closed`], [`Code::NoAuth`](crate::Code::NoAuth): there will be no more changes.
     pub fn wait(&self, from: i64) -> Result<GlobNews> {
-        self.wait_until(from, self.target.deadline())
+        self.wait_until(from, Deadline::NEVER)
     }
 
     /// Like [`wait`](Self::wait), but waits up to `timeout`.
     ///
     /// # Errors
-    /// See [`wait`](Self::wait).
+    /// Those of [`wait`](Self::wait); also [`RecipeError::TimedOut`](crate::RecipeError::TimedOut)
+    /// if nothing changed, and [`Error::Timeout`] if the client is not connected.
     pub fn wait_timeout(&self, from: i64, timeout: Duration) -> Result<GlobNews> {
         self.wait_until(from, Deadline::after(timeout))
     }
@@ -207,7 +212,7 @@ impl Glob {
                 return Ok(Some(news));
             }
         }
-        self.tree.try_find(&self.target, "try_wait", |tree| next_changes(tree, from))
+        self.tree.try_find(&self.target, "try_wait", |tree| self.next_changes(tree, from))
     }
 
     /// Ends all current waits on this handle and its clones.
@@ -227,7 +232,8 @@ impl Glob {
                     }
                 }
                 let news = call.wait_until(&[&self.tree.waiters, &shared.waiters], || {
-                    let news = self.tree.lock().find_or_end(call, |tree| next_changes(tree, from));
+                    let news =
+                        self.tree.lock().find_or_end(call, |tree| self.next_changes(tree, from));
                     if news.is_some() || connection() != checked { Some(news) } else { None }
                 })?;
                 if let Some(news) = news {
@@ -255,13 +261,31 @@ impl Glob {
             None
         })
     }
+
+    fn next_changes(&self, tree: &mut Tree, from: i64) -> Option<GlobNews> {
+        if !tree.is_filled {
+            return None;
+        }
+        tree.history.as_mut()?.next(&tree.nodes, from, &mut self.position.lock())
+    }
 }
 
-fn next_changes(tree: &mut Tree, from: i64) -> Option<GlobNews> {
-    if !tree.is_filled {
-        return None;
+impl Clone for Glob {
+    fn clone(&self) -> Self {
+        // In a forked child, the lock may be held for ever.
+        let position = if self.target.client.shared().is_forked() {
+            None
+        } else {
+            self.tree.lock().history.as_ref().map(History::latest_position)
+        };
+        Self {
+            target: self.target.clone(),
+            tree: self.tree.clone(),
+            pattern: self.pattern.clone(),
+            position: Mutex::new(position.unwrap_or_default()),
+            _task: self._task.clone(),
+        }
     }
-    tree.history.as_mut()?.next(&tree.nodes, from)
 }
 
 impl fmt::Debug for Glob {

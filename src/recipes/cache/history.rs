@@ -11,14 +11,14 @@
 //!
 //! A change may still be found after its transaction was settled: the node could not be read, or
 //! the servers were restored from a backup. Callers are already past that transaction, so the
-//! change is reported out of order, as deletions are ([`History::late_changes`]).
+//! change is reported out of order, as deletions are ([`OutOfOrderChanges`]).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
 use std::sync::Arc;
 
 use crate::proto::stat::Stat;
 use crate::recipes::cache::nodes::NodeStore;
+use crate::recipes::cache::out_of_order::{OutOfOrderChanges, Position};
 use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
@@ -68,7 +68,7 @@ pub enum GlobChange {
     },
     /// Some nodes below this one may have been deleted: children changed while no `Glob` was open.
     /// The root is also reported if it is missing when the `Glob` first reads the nodes, or if
-    /// more than 10,000 deletions were waiting for a caller. Compare the nodes that you know with
+    /// more than 10,000 deletions were waiting for this clone. Compare the nodes that you know with
     /// those that exist. New nodes are reported separately.
     ///
     /// It is also reported for the root if the servers have not reached the zxid that you passed,
@@ -86,15 +86,7 @@ pub(crate) struct History {
     /// The matching nodes, by the last transaction that set their data. One transaction may have
     /// set several.
     paths_by_mzxid: BTreeSet<(i64, Arc<str>)>,
-    /// The deletions that have not been reported: at most [`MAX_PENDING_DELETIONS`].
-    pending_deletions: BTreeMap<Arc<str>, Stat>,
-    /// Whether there were further deletions, whose paths are forgotten or were never known.
-    has_unknown_deletions: bool,
-    /// The unreported changes that were found after their transaction was settled, by path. The
-    /// value is `true` if the node is new.
-    late_changes: BTreeMap<Arc<str>, bool>,
-    /// Whether the servers have lost settled transactions, and no caller has been told yet.
-    has_lost_transactions: bool,
+    out_of_order: OutOfOrderChanges,
     /// The pzxid, the path and the czxid of each parent of matching nodes, as it was first read.
     initial_child_lists: BTreeSet<(i64, Arc<str>, i64)>,
     /// For each zxid that a caller got, the zxid that this caller first passed to this `Glob`. The
@@ -117,10 +109,7 @@ impl History {
             pattern,
             root,
             paths_by_mzxid: BTreeSet::new(),
-            pending_deletions: BTreeMap::new(),
-            has_unknown_deletions: false,
-            late_changes: BTreeMap::new(),
-            has_lost_transactions: false,
+            out_of_order: OutOfOrderChanges::default(),
             initial_child_lists: BTreeSet::new(),
             start_zxids: BTreeMap::new(),
             is_filled: false,
@@ -135,7 +124,7 @@ impl History {
         if !self.pattern.matches(path) {
             return;
         }
-        self.pending_deletions.remove(path);
+        self.out_of_order.remove_deletion(path);
         if let Some(before) = before {
             self.paths_by_mzxid.remove(&(before.mzxid, path.clone()));
         }
@@ -144,19 +133,14 @@ impl History {
             && !before.is_some_and(|before| is_same_data(&before, &stat))
         {
             let is_new = !before.is_some_and(|before| is_same_node(&before, &stat));
-            *self.late_changes.entry(path.clone()).or_default() |= is_new;
+            self.out_of_order.add_late_change(path, is_new);
         }
     }
 
     pub(crate) fn remove(&mut self, path: &Arc<str>, before: Stat) {
-        self.late_changes.remove(path);
+        self.out_of_order.remove_late_change(path);
         if self.paths_by_mzxid.remove(&(before.mzxid, path.clone())) {
-            self.pending_deletions.insert(path.clone(), before);
-            // Limit the memory, in case no caller ever asks for the deletions.
-            if self.pending_deletions.len() > MAX_PENDING_DELETIONS {
-                self.pending_deletions.clear();
-                self.has_unknown_deletions = true;
-            }
+            self.out_of_order.add_deletion(path, before);
         }
     }
 
@@ -164,8 +148,9 @@ impl History {
     pub(crate) fn note_missing(&mut self, path: &str) {
         // If a node is deleted before its first read, only listing its parent again reveals the
         // deletion. Once the root is deleted, no parent is left to list.
-        self.has_unknown_deletions |=
-            !self.is_filled && !self.initial_child_lists.is_empty() && *path == *self.root;
+        if !self.is_filled && !self.initial_child_lists.is_empty() && *path == *self.root {
+            self.out_of_order.add_unknown_deletion();
+        }
     }
 
     pub(crate) fn note_listed(&mut self, path: &Arc<str>, stat: &Stat) {
@@ -199,12 +184,11 @@ impl History {
     /// Notes the last transaction of the servers, before the nodes are read in a new session.
     pub(crate) fn note_server_zxid(&mut self, zxid: i64) {
         if zxid < self.known_zxid {
-            self.has_lost_transactions = true;
+            self.out_of_order.add_loss();
             self.known_zxid = 0;
             self.saved_change = None;
             self.initial_child_lists.clear();
             self.start_zxids.clear();
-            self.late_changes.clear();
         }
     }
 
@@ -217,13 +201,23 @@ impl History {
         self.known_zxid
     }
 
-    /// Returns the deletions and late changes that have not been reported. If there are none,
-    /// returns the changes of the next transaction after `from`.
-    pub(crate) fn next(&mut self, nodes: &NodeStore, from: i64) -> Option<GlobNews> {
-        if take(&mut self.has_lost_transactions) && from > 0 {
+    /// Returns the position for a new clone of the `Glob`.
+    pub(crate) fn latest_position(&self) -> Position {
+        self.out_of_order.latest_position()
+    }
+
+    /// Returns the deletions and late changes after `position`. If there are none, returns the
+    /// changes of the next transaction after `from`.
+    pub(crate) fn next(
+        &mut self,
+        nodes: &NodeStore,
+        from: i64,
+        position: &mut Position,
+    ) -> Option<GlobNews> {
+        if self.out_of_order.take_loss(position) && from > 0 {
             return Some(self.restart_news());
         }
-        let changes = self.take_out_of_order_changes(nodes, from);
+        let changes = self.take_out_of_order_changes(nodes, from, position);
         if !changes.is_empty() {
             return Some(GlobNews { zxid: from, changes });
         }
@@ -237,17 +231,23 @@ impl History {
         Some(news)
     }
 
-    /// Removes and returns the deletions, and the late changes up to the zxid `from`. The caller is
-    /// already past those changes, so it would never get them in order.
-    fn take_out_of_order_changes(&mut self, nodes: &NodeStore, from: i64) -> Vec<GlobChange> {
-        let unclear = if take(&mut self.has_unknown_deletions) {
+    /// Returns the deletions, and the late changes up to the zxid `from`. The caller is already past
+    /// those changes, so it would never get them in order.
+    fn take_out_of_order_changes(
+        &mut self,
+        nodes: &NodeStore,
+        from: i64,
+        position: &mut Position,
+    ) -> Vec<GlobChange> {
+        let unreported = self.out_of_order.take_changes(position);
+        let unclear = if unreported.has_unknown_deletions {
             Some(GlobChange::Unclear { path: self.root.clone() })
         } else {
             None
         };
-        let deleted = take(&mut self.pending_deletions).into_iter();
+        let deleted = unreported.deletions.into_iter();
         let deleted = deleted.map(|(path, stat)| GlobChange::Deleted { path, stat });
-        let late = take(&mut self.late_changes).into_iter().filter_map(|(path, is_new)| {
+        let late = unreported.late_changes.into_iter().filter_map(|(path, is_new)| {
             let node = nodes.get(&path).filter(|node| node.stat().mzxid <= from)?.data();
             Some(if is_new {
                 GlobChange::Created { path, node }
@@ -321,9 +321,6 @@ impl GlobChange {
     }
 }
 
-/// How many deletions are remembered until a caller asks.
-pub(crate) const MAX_PENDING_DELETIONS: usize = 10_000;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -332,12 +329,14 @@ mod tests {
     struct Table {
         history: History,
         nodes: NodeStore,
+        position: Position,
     }
 
     impl Table {
         fn new() -> Self {
             let pattern = Arc::new(GlobPattern::parse("/a/*").expect("a pattern"));
-            Self { history: History::new(pattern, "/a".into()), nodes: NodeStore::default() }
+            let history = History::new(pattern, "/a".into());
+            Self { position: history.latest_position(), history, nodes: NodeStore::default() }
         }
 
         fn put(&mut self, path: &str, czxid: i64, mzxid: i64) {
@@ -353,7 +352,7 @@ mod tests {
         }
 
         fn next(&mut self, from: i64) -> Option<(i64, Vec<String>)> {
-            let news = self.history.next(&self.nodes, from)?;
+            let news = self.history.next(&self.nodes, from, &mut self.position)?;
             let change = |change: &GlobChange| match change {
                 GlobChange::Created { path, .. } => format!("+{path}"),
                 GlobChange::Changed { path, .. } => format!("={path}"),
@@ -435,15 +434,14 @@ mod tests {
     #[test]
     fn deletions_that_nobody_asks_for_are_remembered_up_to_a_bound() {
         let mut table = Table::new();
-        for at in 0..=MAX_PENDING_DELETIONS {
+        for at in 1..=10_001 {
             let path = format!("/a/{at}");
-            let at = i64::try_from(at).expect("small") + 1;
             table.put(&path, at, at);
             table.remove(&path);
         }
-        table.put("/a/last", 20_000, 20_000);
-        table.remove("/a/last");
-        assert_eq!(table.next(5), news(5, &["?/a", "-/a/last"]));
+        let (_, changes) = table.next(5).expect("news");
+        assert_eq!(changes[..2], ["?/a", "-/a/10"]);
+        assert_eq!(changes.len(), 10_001);
         assert_eq!(table.next(5), None);
     }
 

@@ -31,6 +31,7 @@
 pub(crate) mod glob;
 pub(crate) mod history;
 pub(crate) mod nodes;
+mod out_of_order;
 pub(crate) mod pattern;
 pub(crate) mod sync;
 pub(crate) mod tree_cache;

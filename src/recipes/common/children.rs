@@ -1,8 +1,8 @@
 //! Reads the children of a recipe's node, with their data.
 
 use crate::client::call::Call;
-use crate::client::call::read::Existence;
 use crate::client::op;
+use crate::client::rules::existence::Existence;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::child_names::ChildNames;
@@ -21,13 +21,13 @@ pub(crate) struct Child {
 }
 
 impl Child {
-    pub(super) fn readable(name: &str, (data, stat): (Vec<u8>, Stat)) -> Self {
+    pub(crate) fn readable(name: &str, (data, stat): (Vec<u8>, Stat)) -> Self {
         Self { name: name.to_owned(), data, stat, read_error: None }
     }
 
     /// Describes a child that this client may not read. `error` is the server's refusal. Returns
     /// `None` if the child no longer exists.
-    pub(super) fn unreadable(name: &str, error: Error, found: Existence) -> Option<Self> {
+    pub(crate) fn unreadable(name: &str, error: Error, found: Existence) -> Option<Self> {
         let name = name.to_owned();
         let stat = found.stat().unwrap_or_default();
         if found.exists() {

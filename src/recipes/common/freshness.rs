@@ -27,11 +27,18 @@ pub(crate) struct StateRead {
     pub(crate) connection: u64,
 }
 
+impl StateRead {
+    /// Returns the connection for [`is_current`], or `None` after a watch event.
+    pub(crate) fn fresh_connection(&self) -> Option<u64> {
+        if self.events.has_news() { None } else { Some(self.connection) }
+    }
+}
+
 /// Whether the state that a recipe has passed to the caller is fresh.
 #[derive(Debug, Default)]
 pub(crate) struct Freshness {
     reads: Mutex<LastReads>,
-    /// Woken when a read is published or confirmed.
+    /// Woken when a read is published.
     pub(crate) waiters: Waiters,
 }
 
@@ -46,11 +53,7 @@ struct LastReads {
 
 impl Freshness {
     pub(crate) fn is_fresh(&self, client: &Client) -> bool {
-        is_current(client, || {
-            let reads = self.reads.lock();
-            let read = reads.published_read.as_ref()?;
-            if read.events.has_news() { None } else { Some(read.connection) }
-        })
+        is_current(client, || self.reads.lock().published_read.as_ref()?.fresh_connection())
     }
 
     /// Like [`is_fresh`](Self::is_fresh), but also true after a watch event whose change has not
@@ -70,18 +73,5 @@ impl Freshness {
         reads.published_read = reads.prepared_read.clone();
         drop(reads);
         self.waiters.wake_all();
-    }
-
-    /// Notes that a comparison on `connection` has found the caller's state unchanged.
-    pub(crate) fn confirm(&self, connection: u64) {
-        if let Some(read) = &mut self.reads.lock().published_read {
-            read.connection = connection;
-        }
-        self.waiters.wake_all();
-    }
-
-    /// Notes that the caller's state is stale.
-    pub(crate) fn clear(&self) {
-        self.reads.lock().published_read = None;
     }
 }

@@ -12,8 +12,8 @@
 //! | [`problem`], [`problem_log`] | the warnings about lasting mistakes that no call returns |
 //! | [`name_style`] | node names in the styles of Kazoo and Curator |
 //! | [`children`] | reading a node's children with their data |
-//! | [`renewal`] | replacing a node whose sequence numbers are used up |
-//! | [`first_value`] | the first value of a node that exists as an empty parent |
+//! | [`node_copy`] | replacing a node whose sequence numbers are used up |
+//! | [`unwritten_node`] | the first value of a node that exists as an empty parent |
 //! | [`overwrite`] | a write that a late write cannot undo |
 //! | [`race`] | help for a call that keeps losing a race |
 //! | [`worker`] | a background thread that belongs to a handle |
@@ -28,7 +28,9 @@
 //!    `self.target.run(deadline, "method", |call| …)`, and each request goes through that
 //!    [`Call`](crate::client::call::Call): it handles deadlines, cancels, lost connections and
 //!    temporary refusals. Each write says whether it may be repeated.
-//!    `barrier/single.rs` is a short example. A release runs inside [`stop::unless_silent`].
+//!    The [label](crate::client::call::CallLabel) says whether the call waits for other clients.
+//!    `barrier/single.rs` is a short example. A release runs inside [`stop::unless_silent`], and
+//!    the acquisition of a guard inside [`lost_guards::acquire`].
 //! 3. Follow the [rules](crate::recipes#rules-that-all-recipes-follow) of the API, and add a row to
 //!    the family's page.
 //! 4. Add a row to `tests/live/recipes/each_step.rs`: that test causes every kind of fault at each
@@ -36,13 +38,13 @@
 
 pub(crate) mod children;
 pub(crate) mod clock;
-pub(crate) mod first_value;
 pub(crate) mod freshness;
 pub(crate) mod held_node;
 pub(crate) mod json;
 pub(crate) mod lost_guards;
 pub(crate) mod name_style;
 pub(crate) mod named_node;
+pub(crate) mod node_copy;
 mod node_probe;
 pub(crate) mod overwrite;
 pub(crate) mod problem;
@@ -51,8 +53,8 @@ pub(crate) mod protected_node;
 pub(crate) mod python_number;
 pub(crate) mod race;
 mod release;
-pub(crate) mod renewal;
 pub(crate) mod stop;
 pub(crate) mod target;
+pub(crate) mod unwritten_node;
 pub(crate) mod waitable;
 pub(crate) mod worker;

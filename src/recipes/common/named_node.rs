@@ -8,15 +8,14 @@
 
 use std::sync::Arc;
 
+use crate::client::Pending;
 use crate::client::call::Call;
-use crate::client::call::read::Existence;
 use crate::client::op::{self, CreateMode};
-use crate::client::rules::retry::Repeat;
+use crate::client::rules::deletion::{OwnNode, Proof};
 use crate::client::session::Session;
 use crate::client::task::background::Background;
 use crate::client::transaction::{OpResult, Transaction};
-use crate::client::{Client, Pending};
-use crate::error::{Applied, Error, RecipeError, Result};
+use crate::error::{Applied, Error, Result};
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
@@ -170,59 +169,10 @@ impl Drop for NamedNode {
         if !self.deletes_on_drop {
             return;
         }
-        let czxid = self.czxid;
-        let owner = lazy_session_id(&self.session);
-        let data = self.data.clone();
-        let is_own = move |found: &[u8], stat: &Stat| match czxid {
-            0 => stat.ephemeral_owner == owner() && *found == *data,
-            czxid => stat.czxid == czxid,
+        let proof = match self.czxid {
+            0 => Proof::SessionAndData(self.data.clone()),
+            czxid => Proof::Czxid(czxid),
         };
-        Background::of(&self.session).delete_if_own(self.path.clone(), Box::new(is_own));
-    }
-}
-
-/// Returns a function that reads the session's id, to be called once the node was found. Reading
-/// the id now would be too early: a session that began on a read-only server still has the id 0,
-/// which matches the owner of every persistent node.
-fn lazy_session_id(client: &Client) -> impl Fn() -> i64 + Send + use<> {
-    // The scope does not keep the client alive.
-    let scope = client.scope().clone();
-    move || scope.shared.session_id()
-}
-
-/// Deletes our node at `path`, and waits for the server to confirm it. The node's create need not
-/// have been confirmed. Fails with `NotHeld` if the node is missing, or is not ours.
-pub(crate) fn remove(
-    session: &Session,
-    path: &str,
-    is_own: impl Fn(Existence) -> Result<bool>,
-    call: &Call<'_>,
-) -> Result<()> {
-    let not_held = || call.error(RecipeError::NotHeld);
-    let mut has_sent_delete = false;
-    // The czxid of the node that the last delete was sent for; `None` if that node was hidden.
-    let mut own_czxid = None;
-    // Another client may take the name as soon as the node is gone. So after a lost reply, read the
-    // node again instead of repeating the delete.
-    loop {
-        let found = call.read_after_sync(session, || call.exists(session, path));
-        let found = found
-            .map_err(|error| if has_sent_delete { error.mark_maybe_applied() } else { error })?;
-        let czxid = found.stat().map(|stat| stat.czxid);
-        let is_ours = match own_czxid.zip(czxid) {
-            Some((own_czxid, czxid)) => own_czxid == czxid,
-            None => found.exists() && is_own(found)?,
-        };
-        if !is_ours {
-            // If we have sent a delete, it was applied although its reply was lost.
-            return if has_sent_delete { Ok(()) } else { Err(not_held()) };
-        }
-        has_sent_delete = true;
-        own_czxid = czxid;
-        match call.auxiliary().write(session, op::Delete::new(path), Repeat::IfNotApplied) {
-            Err(error) if error.is_no_node() => return Err(not_held()),
-            Err(error) if error.is_transient() => {}
-            removed => return removed,
-        }
+        Background::of(&self.session).delete_if_own(OwnNode::new(self.path.clone(), proof));
     }
 }

@@ -3,8 +3,8 @@
 
 use crate::client::Client;
 use crate::client::call::Call;
-use crate::client::call::read::Existence;
 use crate::client::op::{self, Version};
+use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::Repeat;
 use crate::error::Result;
 use crate::proto::code::Code;

@@ -11,6 +11,7 @@
 //!
 //! Source: Curator 5 `ServiceInstance`, `details/JsonInstanceSerializer`.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -218,7 +219,7 @@ impl ServiceInstance {
     /// Parses the record of the node at `path`. Returns `None` if `data` is not the record of an
     /// instance.
     pub(crate) fn decode(path: &str, data: &[u8], stat: &Stat) -> Option<Self> {
-        let instance = Self::parse(path, std::str::from_utf8(data).ok()?)?;
+        let instance = Self::parse(path, decode_text(data)?.trim_start_matches('\u{feff}'))?;
         // After a crash, a provider takes its persistent node over with a write.
         let zxid = if stat.is_ephemeral() { stat.czxid } else { stat.mzxid };
         Some(Self { registration: RegistrationZxid(Some(zxid)), ..instance })
@@ -311,6 +312,18 @@ impl ServiceKind {
 
 const NULL: &str = "null";
 
+/// Decodes a record as Jackson does: as UTF-16 if it has that byte order mark, or if its first
+/// character has a zero byte, and otherwise as UTF-8.
+fn decode_text(data: &[u8]) -> Option<Cow<'_, str>> {
+    let decode_unit = match data {
+        [0xfe, 0xff, ..] | [0, ..] => u16::from_be_bytes,
+        [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
+        _ => return std::str::from_utf8(data).ok().map(Cow::Borrowed),
+    };
+    let units = data.chunks_exact(2).flat_map(TryInto::try_into).map(decode_unit);
+    char::decode_utf16(units).collect::<Result<String, _>>().ok().map(Cow::Owned)
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -336,6 +349,18 @@ mod tests {
         let mut instance = ServiceInstance::new("mail").id("7c4").address("h7").port(25);
         instance.registered_ms = 1_586_597_630_241;
         instance
+    }
+
+    #[test]
+    fn record_may_have_a_byte_order_mark_or_be_utf_16() {
+        let expected = decode(SPRING.as_bytes()).expect("a record");
+        for text in [SPRING.to_owned(), format!("\u{feff}{SPRING}")] {
+            let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            for data in [text.into_bytes(), little, big] {
+                assert_eq!(decode(&data).as_ref(), Some(&expected), "{data:?}");
+            }
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::client::Client;
-use crate::client::call::Call;
+use crate::client::call::{Call, CallLabel};
 use crate::client::op;
 use crate::client::rules::retry::Repeat;
 use crate::deadline::Deadline;
@@ -106,7 +106,8 @@ impl MultiLease {
     /// # Errors
     /// See [`Lease::try_acquire`].
     pub fn try_acquire(&self) -> Result<Option<HeldLease>> {
-        self.target.run(self.target.deadline(), ("try_acquire", "the lease"), |call| {
+        let label = CallLabel::step("try_acquire", "the lease");
+        self.target.run(self.target.deadline(), label, |call| {
             for lease in self.leases_to_try(call)? {
                 if let Ok(held) = lease.take(None, false, call)? {
                     return Ok(Some(held));

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::client::call::Call;
+use crate::client::call::cancel::Cancel;
 use crate::client::call::wait::Signal;
-use crate::client::deletion::DeletedFlag;
+use crate::client::call::{Call, CallLabel};
+use crate::client::deleted_flag::DeletedFlag;
 use crate::client::op;
 use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
@@ -73,26 +74,33 @@ impl Revocation {
     /// # Errors
     /// See [`wait_requested`](Self::wait_requested).
     pub fn is_requested(&mut self) -> Result<bool> {
-        self.wait("is_requested", Duration::ZERO)
+        self.wait("is_requested", CallLabel::from, Duration::ZERO)
     }
 
     /// Waits up to `timeout` for a request. Returns whether there is one.
     ///
     /// # Errors
-    /// [`RecipeError::NotHeld`] or [`Error::SessionExpired`](crate::Error::SessionExpired): the
-    /// lock was lost.
+    /// * [`RecipeError::NotHeld`] or [`Error::SessionExpired`](crate::Error::SessionExpired): the
+    ///   lock was lost.
+    /// * [`RecipeError::Cancelled`] by a [token](crate::Client::with_cancellation).
     pub fn wait_requested(&mut self, timeout: Duration) -> Result<bool> {
-        self.wait("wait_requested", timeout)
+        self.wait("wait_requested", CallLabel::wait, timeout)
     }
 
-    fn wait(&mut self, op: &'static str, timeout: Duration) -> Result<bool> {
+    fn wait(
+        &mut self,
+        op: &'static str,
+        label: fn(&'static str) -> CallLabel,
+        timeout: Duration,
+    ) -> Result<bool> {
         let session = self.session.clone();
         let path = self.path.clone();
         session.check_fork(op, &path)?;
         // This fails if the session has ended, even if there is no time to wait.
         session.session()?;
         let until = Deadline::after(timeout);
-        session.new_call(op, &path).retry_until_deadline().until(Deadline::NEVER).run(|call| {
+        let call = session.new_call(label(op), &path).until(Deadline::NEVER);
+        call.run_cancellable(&Cancel::default(), |call| {
             while !self.is_requested {
                 let has_read = self.wait_and_read(until, &call.interrupted_by(&session));
                 // The caller learns of a loss here, even if no server replies.

@@ -15,14 +15,16 @@ pub(crate) enum ContenderRole {
 impl ContenderRole {
     /// Returns the part of the node's name between the unique prefix and the number.
     pub(crate) fn name_mark(self, style: NameStyle) -> &'static str {
-        match (style, self) {
-            (NameStyle::Kazoo, Self::Reader) => "__rlock__",
-            (NameStyle::Kazoo, Self::Candidate | Self::Lock | Self::Writer) => "__lock__",
-            (NameStyle::Curator, Self::Candidate) => "latch-",
-            (NameStyle::Curator, Self::Lock) => "lock-",
-            (NameStyle::Curator, Self::Reader) => "__READ__",
-            (NameStyle::Curator, Self::Writer) => "__WRIT__",
-        }
+        let pattern = match (style, self) {
+            (NameStyle::Kazoo, Self::Reader) => NamePattern::KAZOO_READ,
+            (NameStyle::Kazoo, _) => NamePattern::KAZOO_LOCK,
+            (NameStyle::Curator, Self::Candidate) => NamePattern::CURATOR_LATCH,
+            (NameStyle::Curator, Self::Lock) => NamePattern::CURATOR_LOCK,
+            (NameStyle::Curator, Self::Reader) => NamePattern::CURATOR_READ,
+            (NameStyle::Curator, Self::Writer) => NamePattern::CURATOR_WRITE,
+        };
+        // Curator's unique prefix ends with the dash.
+        pattern.text.trim_start_matches('-')
     }
 
     /// Returns the recipe's name, as monitors report it.

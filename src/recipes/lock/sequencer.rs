@@ -11,7 +11,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::client::Client;
-use crate::client::deletion::DeletedFlag;
+use crate::client::deleted_flag::DeletedFlag;
 use crate::client::op::Version;
 use crate::client::transaction::ClientTransaction;
 use crate::error::{Error, Result};

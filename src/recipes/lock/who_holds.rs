@@ -43,14 +43,33 @@ use crate::path;
 /// Whether a contender shares the lock with others.
 ///
 /// Contenders with the same sequence number are sorted in the order of these variants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ContenderKind {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum ContenderKind {
     /// A lock, a writer or a candidate: holds alone.
     Exclusive,
     /// A lease of a semaphore: holds beside as many others as the semaphore allows.
     Lease,
     /// A reader: holds beside other readers.
     Shared,
+}
+
+/// Returns the sequence number and the kind of the contender whose node has this name, or `None` if
+/// no lock or election of this crate, Kazoo, Curator, Go or Apache's recipes writes such names.
+///
+/// Contenders get the lock in the order of these pairs. The number is unsigned, because the server
+/// assigns the negative numbers last. Of the leases of a semaphore, only those in Curator's style
+/// are recognised, because Kazoo's have no number.
+///
+/// ```
+/// use zookeeper_blocking::recipes::lock::{ContenderKind, parse_contender};
+///
+/// assert_eq!(parse_contender("514e__rlock__0000000009"), Some((9, ContenderKind::Shared)));
+/// assert_eq!(parse_contender("lock-0000000007"), Some((7, ContenderKind::Exclusive)));
+/// assert_eq!(parse_contender("job-0000000008"), None);
+/// ```
+pub fn parse_contender(name: &str) -> Option<(u32, ContenderKind)> {
+    ContenderName::parse_any(name).map(|it| (path::creation_order(it.sequence), it.kind))
 }
 
 /// The text that marks one kind of contender. It comes right before the sequence number in the
@@ -145,6 +164,10 @@ impl<'a> ContenderName<'a> {
             let (_, sequence) = cuts.find(|(prefix, _)| pattern.matches(prefix))?;
             Some(Self { name, kind: pattern.kind, sequence })
         })
+    }
+
+    fn parse_any(name: &'a str) -> Option<Self> {
+        Self::parse(name, EXCLUSIVE_AND_SHARED).or_else(|| Self::parse(name, LEASES))
     }
 
     /// Whether the parent's counter had run out, so that this number does not show who came first.
@@ -304,13 +327,10 @@ fn parse_all<'a>(
 
 /// Parses the name of the caller's node, which need not match any of its rivals' patterns.
 fn parse_own<'a>(own: &'a str, rivals: &[NamePattern<'_>]) -> Option<ContenderName<'a>> {
-    ContenderName::parse(own, rivals)
-        .or_else(|| ContenderName::parse(own, EXCLUSIVE_AND_SHARED))
-        .or_else(|| ContenderName::parse(own, LEASES))
-        .or_else(|| {
-            let sequence = path::sequence(own)?;
-            Some(ContenderName { name: own, kind: ContenderKind::Exclusive, sequence })
-        })
+    ContenderName::parse(own, rivals).or_else(|| ContenderName::parse_any(own)).or_else(|| {
+        let sequence = path::sequence(own)?;
+        Some(ContenderName { name: own, kind: ContenderKind::Exclusive, sequence })
+    })
 }
 
 #[cfg(test)]

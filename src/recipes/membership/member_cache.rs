@@ -28,7 +28,7 @@ use crate::recipes::watch::snapshot::NodeData;
 /// let _membership = party.start()?;
 /// let events = party.start_cache()?.subscribe();
 /// loop {
-///     match events.recv_timeout(std::time::Duration::MAX)? {
+///     match events.recv()? {
 ///         MemberEvent::Joined(member) => println!("{} has joined", member.identifier_text()),
 ///         MemberEvent::Left(member) => println!("{} has left", member.identifier_text()),
 ///         _ => {}
@@ -136,21 +136,21 @@ struct MemberTracker {
 }
 
 impl MemberEvents {
-    /// Waits for the next change, up to the client's call timeout, 30 s by default.
+    /// Waits for the next change, without a time limit, also during an outage.
     ///
     /// # Errors
-    /// * [`RecipeError::TimedOut`](crate::RecipeError::TimedOut) if nothing changed,
-    ///   [`Error::Timeout`](crate::Error::Timeout) if the client is not connected.
     /// * [`RecipeError::Cancelled`](crate::RecipeError::Cancelled) after [`MemberCache::cancel`].
     /// * [`Error::Closed`](crate::Error::Closed): the cache has ended.
     pub fn recv(&self) -> Result<MemberEvent> {
-        self.recv_until(self.events.deadline())
+        self.recv_until(Deadline::NEVER)
     }
 
     /// Like [`recv`](Self::recv), but waits up to `timeout`.
     ///
     /// # Errors
-    /// See [`recv`](Self::recv).
+    /// Those of [`recv`](Self::recv); also [`RecipeError::TimedOut`](crate::RecipeError::TimedOut)
+    /// if nothing changed, and [`Error::Timeout`](crate::Error::Timeout) if the client is not
+    /// connected.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<MemberEvent> {
         self.recv_until(Deadline::after(timeout))
     }

@@ -52,13 +52,13 @@ mod keeper_state;
 mod leftover;
 mod member;
 mod member_cache;
-mod name_use;
 pub(crate) mod node_keeper;
 pub(crate) mod partition;
 pub(crate) mod partitioner;
 pub(crate) mod party;
 mod party_watch;
 pub(crate) mod persistent_node;
+mod shared_ownership;
 
 pub use group::GroupMember;
 pub use member::Member;

@@ -1,12 +1,12 @@
 //! The read with which a configuration that has a default starts. It uses no callback, because the
 //! calling thread may be the event thread.
 
-use crate::client::Client;
-use crate::client::call::wait::Signal;
+use crate::client::call::Call;
 use crate::error::{Error, RecipeError, Result};
-use crate::io::handoff::waiters::{self, Waiters};
+use crate::io::handoff::waiters;
 use crate::recipes::watch::node_watch::DataWatch;
 use crate::recipes::watch::snapshot::NodeData;
+use crate::recipes::watch::try_recv::unless_reconnecting;
 use crate::session::state::SessionState;
 
 pub(super) enum FirstRead {
@@ -33,30 +33,14 @@ pub(super) fn read_if_reachable(watch: &DataWatch) -> Result<FirstRead> {
     // A program that starts without a connection expects no refusal here. It may log in later.
     let must_start = first.was_just_awaited();
 
-    let disconnect = Disconnect(&target.client);
-    if disconnect.is_set() {
-        return Ok(FirstRead::Unreachable);
-    }
-    match target.run(deadline, "open", |call| watch.0.recv_in(&call.interrupted_by(&disconnect))) {
-        // Nobody else has the watch, so only the disconnect cancels the read.
+    let read = |call: &Call<'_>| unless_reconnecting(target, call, |call| watch.0.recv_in(call));
+    match target.run(deadline, "open", read) {
+        // Nobody else has the watch, so only a token cancels the read, and only in an outage.
         Err(error) if error.recipe() == Some(&RecipeError::Cancelled) || error.is_transient() => {
             Ok(FirstRead::Unreachable)
         }
         Err(error) if must_start && error.is_timeout() => Ok(FirstRead::Unreachable),
         Err(error) if must_start => Ok(FirstRead::Failed(error)),
-        node => node.map(FirstRead::Done),
-    }
-}
-
-/// Is set while the client is not connected.
-struct Disconnect<'a>(&'a Client);
-
-impl Signal for Disconnect<'_> {
-    fn is_set(&self) -> bool {
-        !self.0.state().is_connected()
-    }
-
-    fn waiters(&self) -> &Waiters {
-        &self.0.shared().waiters
+        node => Ok(node?.map_or(FirstRead::Unreachable, FirstRead::Done)),
     }
 }

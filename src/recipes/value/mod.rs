@@ -61,6 +61,7 @@ mod first_read;
 #[cfg(feature = "serde")]
 mod json;
 pub(crate) mod modeled;
+mod open_node;
 pub(crate) mod shared_count;
 
 pub use atomic::{AtomicValue, Change};

@@ -4,7 +4,6 @@
 //!
 //! ```
 //! # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
-//! use std::time::Duration;
 //! use zookeeper_blocking::{Client, recipes::{ChildrenWatch, DataWatch}};
 //!
 //! let zk = Client::connect(connect_string)?;
@@ -14,7 +13,7 @@
 //! // Or a thread that waits:
 //! let workers = ChildrenWatch::new(&zk, "/app/workers")?;
 //! loop {
-//!     match workers.recv_timeout(Duration::MAX)? {
+//!     match workers.recv()? {
 //!         Some(children) => println!("{:?}", children.names),
 //!         None => println!("the node does not exist"),
 //!     }
@@ -47,7 +46,7 @@
 
 pub(crate) mod blocking;
 pub(crate) mod callback;
-pub(crate) mod kept_read;
+pub(crate) mod follow;
 pub(crate) mod node_watch;
 pub(crate) mod snapshot;
 pub(crate) mod subscription;

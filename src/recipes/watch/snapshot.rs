@@ -1,32 +1,10 @@
 //! What a watch reads of a node, and how it recognises a state that it has delivered before.
 
-use crate::client::call::read::Read;
-use crate::client::op::{self, Operation};
-use crate::client::watch::Watcher;
-use crate::proto::child_names::ChildNames;
+use crate::client::call::read_chain::Step;
+use crate::client::op;
 use crate::proto::stat::Stat;
-
-/// One way to read a node: its data, or its children.
-pub(crate) trait WatchedPart: Send + Sync + 'static {
-    /// What the watch returns for a node that exists.
-    type State: Send + 'static;
-    type Read: Read;
-    /// Whether the stat has the time of the last change. If not, servers that were restored from a
-    /// backup may have another state with the same stat.
-    const HAS_CHANGE_TIME: bool;
-
-    fn read(path: &str, watcher: Watcher) -> Self::Read;
-
-    fn state(reply: <Self::Read as Operation>::Reply) -> Self::State;
-
-    fn mark(state: &Self::State) -> Mark;
-
-    /// Whether `stat` shows that the node is still in the state that `mark` identifies.
-    fn matches_stat(mark: &Mark, stat: &Stat) -> bool;
-
-    /// Returns the node's stat if the state is so large that a reread compares the stat first.
-    fn stat_if_large(state: &Self::State) -> Option<Stat>;
-}
+use crate::recipes::watch::follow::{Node, ReadStep, Source};
+use crate::recipes::watch::try_recv::TryRecv;
 
 /// Identifies a state of a node: two reads with equal marks have read the same state.
 ///
@@ -87,20 +65,23 @@ pub struct NodeChildren {
     pub stat: Stat,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Default)]
 pub(crate) struct Data;
 
-impl WatchedPart for Data {
+impl Source for Data {
     type State = NodeData;
-    type Read = op::GetData<'static>;
+    type Mark = Mark;
     const HAS_CHANGE_TIME: bool = true;
 
-    fn read(path: &str, watcher: Watcher) -> Self::Read {
-        op::GetData::new(path.to_owned()).watcher(watcher)
-    }
-
-    fn state((data, stat): (Vec<u8>, Stat)) -> NodeData {
-        NodeData { data, stat }
+    fn read(node: Node) -> ReadStep<Self> {
+        let read = op::GetData::new(node.path.to_string());
+        Step::watch(
+            |watcher| read.watcher(watcher),
+            |reply| match reply {
+                Ok((data, stat)) => Ok(Step::Done(TryRecv::Present(NodeData { data, stat }))),
+                Err(error) => node.after_error::<Self>(error),
+            },
+        )
     }
 
     fn mark(state: &NodeData) -> Mark {
@@ -116,21 +97,25 @@ impl WatchedPart for Data {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Default)]
 pub(crate) struct Children;
 
-impl WatchedPart for Children {
+impl Source for Children {
     type State = NodeChildren;
-    type Read = op::GetChildrenWithStat<'static>;
-    const HAS_CHANGE_TIME: bool = false;
+    type Mark = Mark;
 
-    fn read(path: &str, watcher: Watcher) -> Self::Read {
-        op::GetChildrenWithStat::new(path.to_owned()).watcher(watcher)
-    }
-
-    fn state((mut names, stat): (ChildNames, Stat)) -> NodeChildren {
-        names.sort();
-        NodeChildren { names: names.into(), stat }
+    fn read(node: Node) -> ReadStep<Self> {
+        let read = op::GetChildrenWithStat::new(node.path.to_string());
+        Step::watch(
+            |watcher| read.watcher(watcher),
+            |reply| match reply {
+                Ok((mut names, stat)) => {
+                    names.sort();
+                    Ok(Step::Done(TryRecv::Present(NodeChildren { names: names.into(), stat })))
+                }
+                Err(error) => node.after_error::<Self>(error),
+            },
+        )
     }
 
     fn mark(state: &NodeChildren) -> Mark {

@@ -36,28 +36,20 @@ pub enum TryRecv<T> {
 }
 
 impl<T> TryRecv<T> {
-    /// Converts the result that `recv` would return now. `None` means that `recv` would wait.
-    pub(crate) fn of(received: Option<Option<T>>) -> Self {
-        match received {
-            None => Self::Unchanged,
-            Some(None) => Self::Absent,
-            Some(Some(state)) => Self::Present(state),
-        }
+    /// Converts a new state to the result of `recv`.
+    pub(crate) fn present(self) -> Option<T> {
+        if let Self::Present(state) = self { Some(state) } else { None }
     }
 }
 
-/// Runs the `work` of a `try_recv`. If the caller already `has_state`, returns `None` as soon as the
-/// client has no connection.
+/// Runs `work`, but returns `None` as soon as the client waits for a connection.
 pub(crate) fn unless_reconnecting<T>(
     target: &Target,
-    has_state: bool,
     call: &Call<'_>,
-    work: impl FnOnce(&Call<'_>) -> Result<Option<T>>,
+    work: impl FnOnce(&Call<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
     let reconnecting = Reconnecting(target);
-    if !has_state {
-        return work(call);
-    } else if reconnecting.is_set() {
+    if reconnecting.is_set() {
         return Ok(None);
     }
     match work(&call.interrupted_by(&reconnecting)) {
@@ -65,7 +57,7 @@ pub(crate) fn unless_reconnecting<T>(
         Err(error) if error.recipe() == Some(&RecipeError::Cancelled) => {
             call.check().map(|()| None)
         }
-        received => received,
+        received => received.map(Some),
     }
 }
 

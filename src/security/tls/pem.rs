@@ -52,11 +52,19 @@ impl Pem {
             PemKind::RevocationList => "crl",
         };
         let text = text::decode(bytes);
-        // The text between the sections may be in any encoding.
+        // The text between the sections may be in any encoding with single bytes.
         if text.contains(INVALID) && !text.contains("-----BEGIN ") {
             return Err(format!(
                 "{name}: this is neither UTF-8 nor UTF-16 with a byte order mark, so it is not in \
                  PEM format, nor is it a PKCS12 or JKS store. \
+                 To convert DER: openssl {command} -inform der -in x.der -out x.pem"
+            ));
+        }
+        // Skipping such a part could drop a revocation list.
+        if let Some(line) = line_of_other_format(bytes, &text) {
+            return Err(format!(
+                "{name}: line {line}: not a valid PEM file: a part of it is binary, or has another \
+                 encoding. Save all parts as PEM in UTF-8. \
                  To convert DER: openssl {command} -inform der -in x.der -out x.pem"
             ));
         }
@@ -137,6 +145,27 @@ impl Pem {
 
 const NO_END_ERROR: &str = "not a valid PEM file: the section that begins here has no END line";
 
+/// Returns the number of a line at which the file has DER, or PEM in another encoding, as after `cat`
+/// has joined two files. `text` is the decoded file.
+fn line_of_other_format(bytes: &[u8], text: &str) -> Option<usize> {
+    let line_at =
+        |offset: usize| text::decode(bytes.get(..=offset).unwrap_or(bytes)).lines().count();
+    if !matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        // DER and UTF-16 have zero bytes, and a name in ISO 8859-1 has none. A C string ends with one.
+        let (_, bytes) = bytes.split_last()?;
+        return bytes.iter().position(|byte| *byte == 0).map(line_at);
+    }
+    // Read as UTF-16, most bytes are valid. The dashes of a BEGIN line in UTF-8, or in the other
+    // byte order, become these two letters.
+    let text = text.strip_suffix("\0\n").unwrap_or(text);
+    let in_text = text.lines().position(|line| line.contains([INVALID, '\u{2d2d}', '\u{2d00}']));
+    let in_der = || bytes.windows(DER_NAME.len()).position(|it| it == DER_NAME).map(line_at);
+    in_text.map(|index| index + 1).or_else(in_der)
+}
+
+/// How the parts of an issuer's name begin in DER: with an object identifier below 2.5.4.
+const DER_NAME: &[u8] = &[0x06, 0x03, 0x55, 0x04];
+
 /// Decodes a section, if it is of this kind.
 fn decode_section<T: PemObject>(
     kind: PemKind,
@@ -179,4 +208,53 @@ fn is_for_servers(purposes: &[u8]) -> der::Result<bool> {
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIST: &str = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
+    /// The start of a list whose issuer is `CN=ca`.
+    const DER: &[u8] =
+        b"\x30\x82\x01\x01\x05\x00\x31\x0b\x30\x09\x06\x03\x55\x04\x03\x0c\x02ca\x17";
+    const KINDS: [PemKind; 4] =
+        [PemKind::Authority, PemKind::Certificate, PemKind::PrivateKey, PemKind::RevocationList];
+
+    fn little_endian(text: &str) -> Vec<u8> {
+        text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+    }
+
+    fn big_endian(text: &str) -> Vec<u8> {
+        text.encode_utf16().flat_map(u16::to_be_bytes).collect()
+    }
+
+    #[test]
+    fn file_that_is_joined_from_two_formats_is_refused() {
+        let marked = format!("\u{feff}{LIST}");
+        let formats = [LIST.into(), little_endian(&marked), big_endian(&marked), DER.into()];
+        for (first, second) in formats.iter().flat_map(|a| formats.iter().map(move |b| (a, b))) {
+            if first == second {
+                continue;
+            }
+            for kind in KINDS {
+                let bytes = [&first[..], second].concat();
+                assert!(Pem::of_bytes(&bytes, "f", kind).is_err(), "{bytes:?}");
+            }
+        }
+        let bytes = [LIST.into(), little_endian(LIST)].concat();
+        let error = Pem::of_bytes(&bytes, "f", PemKind::RevocationList).err().expect("refused");
+        assert!(error.starts_with("f: line 4: not a valid PEM file"), "{error}");
+    }
+
+    #[test]
+    fn names_between_the_sections_and_a_final_zero_are_skipped() {
+        let named = format!("\u{feff}{LIST}issuer=Müller 証明書\n\u{feff}{LIST}\0");
+        let latin = [LIST.as_bytes(), b"issuer=M\xfcller\n", LIST.as_bytes()].concat();
+        for bytes in [little_endian(&named), big_endian(&named), named.into_bytes(), latin] {
+            let pem = Pem::of_bytes(&bytes, "f", PemKind::RevocationList).expect("text");
+            let lists = pem.all::<(SectionKind, Vec<u8>)>(PemKind::RevocationList);
+            assert_eq!(lists.expect("valid").len(), 2, "{bytes:?}");
+        }
+    }
 }

@@ -44,6 +44,7 @@ use crate::session::link::{Link, LinkPhase, Owner, ProbeState, Sent};
 use crate::session::outcome::{Outcome, Reply};
 use crate::session::sasl::{self, Mechanism, Step};
 use crate::session::state::SessionState;
+use crate::session::timing::Timing;
 
 impl<T, W: Clone> Machine<T, W> {
     /// Sets the SASL mechanism for the next connection.
@@ -131,13 +132,13 @@ impl<T, W: Clone> Machine<T, W> {
             Some(mechanism) => {
                 let first = mechanism.first();
                 // A peer that is not authenticated yet may have granted any timeout.
-                let timeout =
-                    self.negotiated_timeout.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
+                let timeout = self.timing.timeout.min(self.options.timeout.max(MAX_RAISED_TIMEOUT));
+                let Timing { handshake_time, max_silence, .. } = Timing::of(timeout);
                 // This server gets only a share of the timeout, so that time remains for the other
                 // servers. The share is smaller while the lease lasts. But even after a slow
                 // handshake, the SASL exchange gets a third of the timeout.
-                let share = if has_lease { timeout / 3 } else { timeout * 2 / 3 };
-                link.reply_deadline = (link.handshake_at + share).max(now + timeout / 3);
+                let share = if has_lease { handshake_time } else { max_silence };
+                link.reply_deadline = (link.handshake_at + share).max(now + handshake_time);
                 send_token(link, &first, now);
             }
             None => self.on_server_trusted(now, effects),
@@ -169,7 +170,7 @@ impl<T, W: Clone> Machine<T, W> {
         let now = link.handshake_at;
         let failed = match self.failed_logins {
             Some(FailedLogins { first_at, last_at, count })
-                if now <= last_at + 2 * self.negotiated_timeout =>
+                if now <= last_at + 2 * self.timing.timeout =>
             {
                 FailedLogins { first_at, last_at: now, count: count.saturating_add(1) }
             }
@@ -177,13 +178,13 @@ impl<T, W: Clone> Machine<T, W> {
             _ => FailedLogins { first_at: now, last_at: now, count: 1 },
         };
         self.failed_logins = Some(failed);
-        failed.count >= MIN_FAILED_LOGINS && now >= failed.first_at + self.negotiated_timeout
+        failed.count >= MIN_FAILED_LOGINS && now >= failed.first_at + self.timing.timeout
     }
 
     fn send_auths(&mut self, now: Instant, effects: &mut Effects<T, W>) {
         let Some(link) = &mut self.link else { return };
         // The heartbeat gives a silent server the same time.
-        link.reply_deadline = now + self.negotiated_timeout * 2 / 3;
+        link.reply_deadline = now + self.timing.max_silence;
         for index in 0..self.auths.len() {
             send_auth(link, &self.auths, index);
         }

@@ -12,16 +12,16 @@ impl<T, W: Clone> Machine<T, W> {
         if self.may_have_ended {
             return None;
         }
-        self.lease_start.map(|from| from + self.negotiated_timeout)
+        self.lease_start.map(|from| from + self.timing.timeout)
     }
 
     /// Notes that the clock has stood still for `time`, at some point before `now`. That shortens the
     /// lease, and only a request that is sent from now on can extend it.
     pub(crate) fn on_suspension(&mut self, time: Duration, now: Instant) {
-        let time = time.min(self.negotiated_timeout);
+        let time = time.min(self.timing.timeout);
         self.lease_start = self.lease_start.and_then(|start| start.checked_sub(time));
         self.resumed_at = Some(now);
-        self.renewals.on_suspension();
+        self.lease_extensions.on_suspension();
         if let Some(link) = &mut self.link {
             link.heartbeat.ping_by(now);
         }
@@ -53,18 +53,18 @@ impl<T, W: Clone> Machine<T, W> {
     ) {
         let is_renewal = !self.needs_leader || code == 0 && op.reaches_leader();
         let Some(link) = self.link.as_mut().filter(|_| is_renewal) else { return };
-        let timeout = self.negotiated_timeout;
         if !self.needs_leader {
-            self.renewals.record(sent, now, timeout);
+            self.lease_extensions.record(sent, now, &self.timing);
             return self.extend_lease(sent);
         }
-        let renewal = self.renewals.on_reply(sent, now, link.handshake_at, timeout);
-        if renewal.needs_heartbeat {
+        let extension = self.lease_extensions.on_reply(sent, now, link.handshake_at, &self.timing);
+        if extension.needs_heartbeat {
             link.heartbeat.ping_by(now);
         }
         self.throttled_at.take_if(|at| *at <= sent);
-        self.extend_lease(renewal.from);
-        self.is_lease_capped = self.lease_start.is_some_and(|start| sent > start + timeout / 16);
+        self.extend_lease(extension.from);
+        self.is_lease_capped =
+            self.lease_start.is_some_and(|start| sent > start + self.timing.max_lease_lag);
     }
 
     /// Returns when to leave a silent server, if guards are lost at `guards_lost_at`. Returns
@@ -77,7 +77,7 @@ impl<T, W: Clone> Machine<T, W> {
         }
         // Late replies end the silence, but renew little. A handshake needs no disk.
         if self.is_lease_capped {
-            return guards_lost_at.checked_sub(self.negotiated_timeout / 5);
+            return guards_lost_at.checked_sub(self.timing.time_for_move);
         }
         link.heartbeat.early_move_time(link.sent_at(0), guards_lost_at)
     }

@@ -41,6 +41,10 @@ impl KnownSizes {
         self.current.is_empty() && self.previous.is_empty()
     }
 
+    pub(crate) fn contains(&self, read: ReadId) -> bool {
+        self.current.contains_key(&read) || self.previous.contains_key(&read)
+    }
+
     /// Returns what is known of a read, while `merged_count` merged reads are in flight.
     pub(crate) fn estimate(
         &mut self,

@@ -4,7 +4,7 @@
 //! time than a single read. A read can join the last frame as long as no byte of that frame is
 //! written. While enough requests are in flight, that frame is [held back](Outgoing::pending), so
 //! that more reads can join it. Any other request ends the merging, so the order of the requests is
-//! preserved.
+//! preserved. The exception is a read that may [overtake](Outgoing::overtake) the frame.
 
 use std::borrow::Cow;
 
@@ -29,6 +29,7 @@ pub(crate) struct Outgoing {
 #[derive(Clone, Copy, Debug)]
 struct OpenFrame {
     start: usize,
+    xid: i32,
     reads: usize,
     /// The number of reads that are encoded in the frame. A duplicate of the preceding read is not
     /// encoded.
@@ -36,6 +37,9 @@ struct OpenFrame {
     /// Whether the frame has reached its limit, so that no further read may join.
     is_full: bool,
     last_read: ReadId,
+    may_be_overtaken: bool,
+    /// The number of reads that have overtaken the frame.
+    overtaking_count: usize,
 }
 
 impl Outgoing {
@@ -136,6 +140,38 @@ impl Outgoing {
         self.open = None;
     }
 
+    /// Keeps all later requests behind the last frame.
+    #[inline]
+    pub(crate) fn forbid_overtaking(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.may_be_overtaken = false;
+        }
+    }
+
+    /// Returns the number of reads that have overtaken the frame that further reads can join.
+    #[inline]
+    pub(crate) fn overtaking_count(&self) -> usize {
+        self.open.map_or(0, |open| open.overtaking_count)
+    }
+
+    /// Inserts a read before the last frame, if further reads can join that frame and it may be
+    /// overtaken. The read takes the frame's xid. Returns the frame's new xid.
+    #[inline]
+    pub(crate) fn overtake(&mut self, frame: &[u8], next_xid: fn(i32) -> i32) -> Option<i32> {
+        let mut open = self.open?;
+        if !open.may_be_overtaken || open.is_full || open.overtaking_count >= MAX_READS {
+            return None;
+        }
+        self.append(frame, open.xid);
+        self.bytes.get_mut(open.start..).unwrap_or_default().rotate_right(frame.len());
+        open.start += frame.len();
+        open.xid = next_xid(open.xid);
+        open.overtaking_count += 1;
+        self.set_xid(open.start, open.xid);
+        self.open = Some(open);
+        Some(open.xid)
+    }
+
     /// Appends a plain read, or merges it with the reads before it as far as `policy` allows.
     /// Returns the number of reads in the last frame, and whether this read was left out as a
     /// duplicate of the preceding read. The frame has the xid of its first read.
@@ -179,10 +215,13 @@ impl Outgoing {
             _ => {
                 self.open = Some(OpenFrame {
                     start: self.bytes.len(),
+                    xid,
                     reads: 1,
                     records: 1,
                     is_full: policy.max_records() <= 1,
                     last_read: read,
+                    may_be_overtaken: true,
+                    overtaking_count: 0,
                 });
                 self.append(frame, xid);
                 (1, false)
@@ -195,6 +234,12 @@ impl Outgoing {
         self.reserve_if_secret(frame.len());
         let start = self.bytes.len();
         self.bytes.extend_from_slice(frame);
+        self.set_xid(start, xid);
+    }
+
+    /// Sets the xid of the frame that begins at `start`.
+    #[inline]
+    fn set_xid(&mut self, start: usize, xid: i32) {
         if let Some(field) = self.bytes.get_mut(start + 4..start + 8) {
             field.copy_from_slice(&xid.to_be_bytes());
         }

@@ -207,3 +207,36 @@ fn empty_acl_from_clickhouse_keeper_is_open() {
         "#,
     );
 }
+
+/// Runs a command with a terminal for stdout and stderr, as `docker exec -t` does.
+const ON_TERMINAL: &str =
+    r#"tty() { TERM=xterm script -qec "stty cols 80; zkctl $*" /dev/null </dev/null; }; cd $TMP"#;
+
+#[test]
+fn records_that_pass_through_a_terminal_have_no_progress_line() {
+    Terminal::new().shows(&format!(
+        r#"
+        $ {ON_TERMINAL}; zkctl set -c /a/b x; tty export -q /a >a; zkctl import -q a /copy && zkctl diff /a /copy
+        $ {ON_TERMINAL}; zkctl set /a/b y; zkctl set -c /a/c z
+        $ {ON_TERMINAL}; for line in 'diff @a /a' 'import -nf a' 'cp -nrf @a /a' 'mirror -n @a /a' 'bench --duration 10ms'; do tty --json $line | head -c1; done
+        {{{{{{{{{{
+        $ {ON_TERMINAL}; tty 'export /a >b' | grep -o 'reading /a' | head -1
+        reading /a
+        "#
+    ));
+}
+
+#[test]
+fn messages_in_an_export_are_skipped_but_a_failure_still_shows() {
+    Terminal::new().shows(
+        r#"
+        $ cd $TMP; zkctl set -c /a/b x; zkctl lock /a/lock -- zkctl export /a &>a; tail -1 a; zkctl import -q a /copy && zkctl get /copy/b
+        zkctl: /a: 1 ephemeral node left out
+        x
+        $ cd $TMP; zkctl acl set /a/b world:anyone:a; zkctl export /a &>a; zkctl import -q a /part
+        zkctl: a: the export is incomplete: [..]
+        zkctl: /part: nodes may be missing[..]
+        [2]
+        "#,
+    );
+}

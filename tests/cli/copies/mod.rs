@@ -1,11 +1,14 @@
 //! Copies, mirrors and imports that lose nothing.
 
 mod acls;
+mod basics;
 mod counters;
+mod directories;
 mod excludes;
 mod files;
 mod mirrors;
 mod moments;
+mod moves;
 mod overlaps;
 mod privacy;
 mod random_faults;

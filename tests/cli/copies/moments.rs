@@ -106,18 +106,96 @@ fn restore_names_the_nodes_in_doubt() {
 }
 
 #[test]
-fn mirror_deletes_nothing_by_an_export_in_doubt() {
+fn mirror_writes_but_deletes_nothing_by_an_export_in_doubt() {
     Terminal::new().shows(
         r#"
         $ zkctl set -c /a/b x
-        $ echo '{"path":"/a","format":1,"count":1,"in_doubt":1,"in_doubt_paths":["/a"]}' >$TMP/out
-        $ zkctl mirror -qy @$TMP/out /a 2>&1 | grep -o 'not one moment\|would delete 1 node'; zkctl ls /a
-        not one moment
-        would delete 1 node
-        b
+        $ echo '{"path":"/a","data":"new","format":1,"count":1,"in_doubt":1,"in_doubt_paths":["/a"]}' >$TMP/out
+        $ for run in -n -y; do zkctl mirror -q $run @$TMP/out /a 2>&1 | grep -o 'not one moment\|would delete 1 node'; done | xargs
+        not one moment would delete 1 node not one moment would delete 1 node
+        $ zkctl mirror -qy @$TMP/out /a 2>/dev/null; echo $? $(zkctl get /a) $(zkctl ls /a)
+        2 new b
         $ zkctl mirror -qy --allow-incomplete @$TMP/out /a 2>/dev/null; zkctl ls /a
         "#,
     );
+}
+
+/// Returns a shell for a server without persistent watches, and a proxy before that server. Locks
+/// change /app/locks during the next read through the proxy.
+fn with_lock_during_the_read(ensemble: &Ensemble) -> (Terminal, Proxy) {
+    let terminal = Terminal::on(ensemble.connect_string());
+    terminal.shows("$ zkctl set -c /app/colour blue; zkctl set -c /app/locks ''");
+    let proxy = Proxy::start(ensemble.connect_string().parse().expect("one address"));
+    let mut holder = terminal.command("zkctl lock /app/locks -- true");
+    proxy.before(Way::ToServer, Pick::Op(op::GET_CHILDREN), 1, move || {
+        assert!(holder.output().expect("a shell").status.success());
+    });
+    (terminal, proxy)
+}
+
+#[test]
+fn locks_hold_back_only_the_deletions_of_a_mirror() {
+    let ensemble = Ensemble::builder().members(1).release(Release::V3_4).start().expect("one");
+    let (terminal, proxy) = with_lock_during_the_read(&ensemble);
+    let far = proxy.connect_string();
+    terminal.shows(&format!(
+        "
+        $ zkctl serve -c 'zkctl set -c /app/old x; zkctl --session-timeout 40s mirror -y zk://{far}/app /app; echo $? $(zkctl ls /app)' 2>&1 | grep -v serving
+        zkctl: /app: this is not one moment, [..] leave it out with --exclude /app/locks
+        zkctl: /app: 2 created, 0 changed, 0 deleted, 1 sequence counter advanced
+        zkctl: /app: nothing is deleted: this would delete 1 node [..]
+        2 colour locks old
+        "
+    ));
+}
+
+#[test]
+fn directory_in_doubt_is_restored_with_a_warning_and_justifies_no_deletion() {
+    let ensemble = Ensemble::builder().members(1).release(Release::V3_4).start().expect("one");
+    let (terminal, proxy) = with_lock_during_the_read(&ensemble);
+    let far = proxy.connect_string();
+    terminal.shows(&format!(
+        r#"
+        $ cd $TMP; zkctl -z {far} --session-timeout 40s mirror -qy /app @out/ 2>/dev/null && cat out/zknode.incomplete
+        {{"source":"/app","in_doubt":1,"in_doubt_paths":["/app/locks"]}}
+        $ cd $TMP; zkctl cp -qr @out /back && zkctl get /back/colour
+        zkctl: out: this is not one moment, because 1 node changed during the read: /app/locks; children of those may be missing
+        blue
+        $ cd $TMP; zkctl set -c /back/old x; zkctl mirror -qy @out /back 2>/dev/null; echo $? $(zkctl ls /back)
+        2 colour locks old
+        $ cd $TMP; cp -r out killed; echo /other >>killed/zknode.incomplete; zkctl cp -qr @killed /back 2>/dev/null
+        [2]
+        $ cd $TMP; zkctl cp -qr /app @out && test ! -e out/zknode.incomplete
+        "#
+    ));
+}
+
+#[test]
+fn mirror_without_room_for_a_snapshot_deletes_only_after_a_read_of_one_moment() {
+    let terminal = Terminal::new();
+    let (proxy, connect) = proxy_for(&terminal);
+    terminal.shows(
+        "
+        $ for n in 1 2 3; do head -c 900000 /dev/zero | zkctl set -c /app/big/$n -; done
+        $ zkctl set -c /app/done ''; zkctl set -c /app/todo/job work; zkctl cp -qr /app /standby
+        ",
+    );
+    // The only reads of the target come after the failed snapshot.
+    let mut mover =
+        terminal.command(r"printf 'rm /app/todo/job\ncreate /app/done/job work\n' | zkctl txn");
+    proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), 1, move || {
+        assert!(mover.output().expect("a shell").status.success());
+    });
+    terminal.shows(&format!(
+        "
+        $ TMPDIR=$TMP/missing zkctl mirror -qy /app zk://{connect}/standby; echo $? $(zkctl ls /standby/todo)
+        zkctl: /app: this is not one moment, [..] No snapshot could be taken: a temporary file in [..] ($TMPDIR): [..]
+        zkctl: [..]/standby: nothing is deleted: this would delete 1 node [..]
+        2 job
+        $ zkctl acl set /app/todo world:anyone:ra; TMPDIR=$TMP/missing zkctl mirror -y /app /standby && zkctl diff /app /standby
+        zkctl: /standby: 0 created, 1 changed, 1 deleted
+        "
+    ));
 }
 
 /// Without persistent watches, each copy has the item, or says that it may lack one.

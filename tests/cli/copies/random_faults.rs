@@ -143,7 +143,8 @@ impl Case<'_> {
         assert_eq!(Tree::read(self.client, &to), source);
     }
 
-    /// Each node has the ACL of the source, or still its old ACL and its old data.
+    /// Each node has the ACL of the source, or still its old ACL and its old data. But a node that gets
+    /// a new reader has its new data before its new ACL.
     fn check_acls(&self, source: &Tree, old: &Tree, copy: &Tree) {
         for (path, node) in &copy.0 {
             let is_owners = |entry: &Acl| {
@@ -157,7 +158,14 @@ impl Case<'_> {
             };
             let is_new = source.0.get(path).is_some_and(|new| has(&new.acl));
             let is_old = old.0.get(path).is_some_and(|old| has(&old.acl) && old.data == node.data);
-            assert!(is_new || is_old, "{path:?} is {node:?}");
+            let is_right = match old.0.get(path).zip(source.0.get(path)) {
+                Some((old, new)) if adds_reader(&old.acl, &new.acl) => {
+                    let has_new_data = node.data.iter().flatten().eq(new.data.iter().flatten());
+                    is_old || (has_new_data && (is_new || has(&old.acl)))
+                }
+                _ => is_new || is_old,
+            };
+            assert!(is_right, "{path:?} is {node:?}");
         }
     }
 
@@ -210,6 +218,11 @@ impl Case<'_> {
         self.client.sync("/").expect("a reply");
         has_succeeded
     }
+}
+
+/// Each entry of the random trees lets its user read.
+fn adds_reader(old: &[Acl], new: &[Acl]) -> bool {
+    new.iter().any(|entry| old.iter().all(|it| it.scheme != "world" && it.id != entry.id))
 }
 
 const PATIENCE: Duration = Duration::from_secs(30);

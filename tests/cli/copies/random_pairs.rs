@@ -11,7 +11,7 @@ use std::process::Output;
 use fastrand::Rng;
 use zookeeper_blocking::{Acl, Client, Permissions};
 
-use super::snapshots::{self, Snapshot, place};
+use super::snapshots::{self, NodeState, Snapshot, place};
 use super::trees::{Acls, OWNER, Tree, owner, parent};
 use crate::support::world;
 use crate::terminal::Terminal;
@@ -126,6 +126,11 @@ impl Case<'_> {
             node.data = before.get(path).and_then(|old| old.data.clone());
             if !node.bytes().is_empty() {
                 kept.push(path.clone());
+                // The data that stays gets no further readers.
+                let is_public = |node: &NodeState| node.acl_or_open().contains("world:");
+                if is_public(node) && !is_public(&before[path]) {
+                    node.acl.clone_from(&before[path].acl);
+                }
             }
         }
         let may_be_deleted =

@@ -128,7 +128,7 @@ fn leftover_of_a_killed_copy_is_no_lock() {
         r#"
         $ cd $TMP; zkctl set -c /a/x 1; mkdir -p 1/zknode.tmp 2 3 other; touch 1/zknode.tmp/half 2/zknode.tmp other/kept; ln -s ../other 3/zknode.tmp
         $ cd $TMP; for out in 1 2 3; do zkctl mirror /a @$out; done 2>&1 | grep -v '2 created'; echo */*
-        1/x 2/x 3/x other/kept
+        1/x 1/zknode.acl 2/x 2/zknode.acl 3/x 3/zknode.acl other/kept
         "#,
     );
 }

@@ -61,7 +61,9 @@ fn add_file(snapshot: &mut Snapshot, file: &Path, path: String, inherited: Optio
         return;
     }
     let acl_file = fs::read_to_string(file.join("zknode.acl")).unwrap_or_default();
-    let acl = acl_file.lines().next().map(str::to_owned).or(inherited);
+    // The file of a backup of open nodes begins with an empty line, and states no ACL.
+    let own = acl_file.lines().next().filter(|line| !line.is_empty());
+    let acl = own.map(str::to_owned).or(inherited);
     let mut own_files = Vec::new();
     for child in fs::read_dir(file).expect("a directory") {
         let child = child.expect("a file");

@@ -18,6 +18,7 @@ fn name_or_path_that_is_too_long_for_a_file() {
         a
         b
         z
+        zknode.acl
         zknode.incomplete
         "#,
     );

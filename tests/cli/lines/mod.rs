@@ -1,10 +1,13 @@
-//! Lines of scripts, among them those of zkCli.sh.
+//! Scripts and their lines, among them those of zkCli.sh.
 
+mod batches;
 mod connect;
 mod data;
+mod expiry;
 mod like_zkcli;
 mod overlap;
 mod syntax;
+mod zkcli_scripts;
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;

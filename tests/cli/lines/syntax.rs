@@ -109,7 +109,7 @@ fn script_goes_on_after_a_refused_line_but_not_inside_a_quote() {
         zkctl: line 1: the data would be a comment; [..]
         /a
         zkctl: line 3: the following required arguments were not provided: <PATH>
-        zkctl: line 4: a quote has no end
+        zkctl: line 4: a quote has no end; the script ends here
         [2]
         $ printf '\033[32mls /\n' | zkctl batch
         zkctl: line 1: unrecognized subcommand '\u{1b}[32mls'

@@ -141,6 +141,9 @@ fn message_has_the_file_the_line_and_the_cause_but_no_secret() {
         ("echo; head -2 ca", "--ca f", "f: line 2: not a valid PEM file"),
         ("sed '2s/./?/' ca", "--ca f", "f: line 1: not a valid PEM file"),
         ("openssl x509 -in ca -outform der", "--ca f", "so it is not in PEM format"),
+        ("cat ca; openssl x509 -in ca -outform der", "--ca f", "a part of it is binary"),
+        ("cat cert; iconv -t UTF-16 ca", "--ca ca --cert f --key key", "has another encoding"),
+        ("iconv -t UTF-16 cert; cat key", "--ca ca --cert cert --key f", "has another encoding"),
         (
             "openssl pkey -in key -aes128 -passout pass:tiger",
             "--ca ca --cert cert --key f",

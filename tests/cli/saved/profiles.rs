@@ -155,3 +155,14 @@ fn writes_are_forbidden_by_a_flag_a_variable_or_any_profile_for_the_servers() {
     );
     refuses(&format!("zkctl --profile p -z {elsewhere} rm /{chroot}"));
 }
+
+#[test]
+fn unknown_profile_is_a_usage_error() {
+    Terminal::new().shows(
+        "
+        $ zkctl --profile nobody ls
+        zkctl: [..]nobody[..]
+        [2]
+        ",
+    );
+}

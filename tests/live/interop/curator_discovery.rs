@@ -257,7 +257,12 @@ fn odd_records_are_read_as_curator_reads_them() {
             records.push(record(&format!(r#","{member}":{value}"#)).into_bytes());
         }
     }
-    records.extend([record("") + "\0", record("") + " x"].map(String::into_bytes));
+    let marked = format!("\u{feff}{}", record(""));
+    for text in [&marked, &record("")] {
+        records.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        records.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+    }
+    records.extend([marked, record("") + "\0", record("") + " x"].map(String::into_bytes));
     for record in records {
         let shown = String::from_utf8_lossy(&record);
         client.set_data("/a/services/m/1", &record, Version::Any).expect("set");

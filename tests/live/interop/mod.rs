@@ -9,6 +9,7 @@ mod curator_members;
 mod curator_numbers;
 mod curator_queues;
 mod cut;
+mod dead_letters;
 mod driven;
 mod kazoo;
 mod kazoo_counters;

@@ -473,10 +473,46 @@ fn locking_queue_release() {
 
 #[test]
 #[ignore = "takes long; use scripts/test"]
+fn locking_queue_of_large_items() {
+    let put = |zk: &Client| LockingQueue::new(zk, "/r")?.put("x".repeat(70_000)).map(drop);
+    at_every_step_after(put, |zk| LockingQueue::new(zk, "/r")?.get()?.consume(), TAKES);
+    at_every_step_after(put, |zk| LockingQueue::new(zk, "/r")?.get()?.release(), TAKES);
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
 fn locking_queue_requeue() {
     at_every_step_after(
         |zk| LockingQueue::new(zk, "/r")?.put(value()).map(drop),
         |zk| LockingQueue::new(zk, "/r")?.get()?.requeue(),
+        TAKES,
+    );
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn locking_queue_requeue_to() {
+    at_every_step_after(
+        |zk| LockingQueue::new(zk, "/r")?.put(value()).map(drop),
+        |zk| LockingQueue::new(zk, "/r")?.get()?.requeue_to(&LockingQueue::new(zk, "/dead")?),
+        TAKES,
+    );
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn locking_queue_consume_with_counters() {
+    at_every_step_after(
+        |zk| {
+            Counter::<i64>::new(zk, "/old")?.set(5)?;
+            LockingQueue::new(zk, "/r")?.put(value()).map(drop)
+        },
+        |zk| {
+            let item = LockingQueue::new(zk, "/r")?.get()?;
+            item.add_to_counter(&Counter::<i64>::new(zk, "/old")?, 1)?;
+            item.add_to_counter(&Counter::<i64>::new(zk, "/new/count")?, 1)?;
+            item.consume()
+        },
         TAKES,
     );
 }

@@ -1,5 +1,5 @@
-//! Prints the table of `guide::performance`: the load on a server from a fleet of 100 and of 1,000
-//! sessions that all use one recipe.
+//! Prints the table "Many sessions" of scripts/bench/README.md: the load on a server from a fleet of
+//! 100 and of 1,000 sessions that all use one recipe.
 //!
 //! ```sh
 //! cargo run --profile sim --package zookeeper-blocking-simulation --example fleet
@@ -146,7 +146,7 @@ fn group(client: &Client, number: usize) -> GroupMember {
 
 /// Returns the load per second with the default session timeout, while another program writes.
 fn idle_load(sim: Sim, recipe: Recipe, size: usize) -> String {
-    let mut fleet = Fleet::start(sim, recipe, size, 10 * SECOND);
+    let mut fleet = Fleet::start(sim, recipe, size, 20 * SECOND);
     // The first interval of a waiter differs from the later ones.
     sleep(25 * SECOND);
     let load = fleet.load_of(|fleet| {

@@ -1,5 +1,6 @@
 //! The time limits of the client, on the embedded server.
 
+mod bulk_reads;
 mod calls;
 mod catching_up;
 mod default_session;

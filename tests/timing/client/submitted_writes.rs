@@ -5,7 +5,9 @@ use std::thread;
 use std::time::Duration;
 
 use zookeeper_blocking::testing::{Direction, Ensemble, Fault, Operation, Proxy, Trigger};
-use zookeeper_blocking::{Client, ClientBuilder, EventKind, Result, SessionState, Version, op};
+use zookeeper_blocking::{
+    Client, ClientBuilder, Error, EventKind, Result, SessionState, Version, WatcherType, op,
+};
 use zookeeper_sim::Sim;
 
 use super::{SECOND, await_state, builder_at, ends_at, ends_by, servers};
@@ -173,6 +175,7 @@ fn reads_watches_and_answered_writes_do_not_delay_the_end() {
         world.network.partition();
         zk.submit_with(op::GetData::new("/jobs"), drop).unwrap();
         drop(zk.submit(op::GetData::new("/jobs").watch(drop)).unwrap());
+        drop(zk.submit(op::RemoveWatches::new("/jobs", WatcherType::Any)).unwrap());
         let error = ends_at(2 * SECOND, || zk.close()).unwrap_err();
         assert!(!error.to_string().contains("writes"), "{error}");
     });
@@ -287,5 +290,65 @@ fn drop_of_the_client_logs_what_it_leaves_undone() {
             drop(zk);
             assert_eq!(parts.map(is_logged), [true; 2]);
         });
+    });
+}
+
+#[test]
+fn each_end_waits_for_writes_behind_a_full_read_window() {
+    in_virtual_time(|sim| {
+        sim.set_time_limit(3_600 * SECOND);
+        let world = World::new(sim);
+        for (submit, end) in WAYS.into_iter().flat_map(|way| ENDS.map(|end| (way, end))) {
+            let zk = world.builder().connect().unwrap();
+            world.network.hold(Direction::ToServer);
+            let _reads = [(); 16].map(|()| zk.submit(op::GetData::new("/jobs")).unwrap());
+            submit(&zk);
+            world.healing(|| end(zk)).unwrap();
+            assert_eq!(world.take_jobs(), 3);
+        }
+    });
+}
+
+#[test]
+fn detach_refuses_the_writes_of_a_busy_thread() {
+    fn write() -> op::SetData<'static> {
+        op::SetData::new("/jobs", "busy")
+    }
+    let ways: [fn(&Client) -> Result<()>; 4] = [
+        |zk| zk.submit(write()).map(drop),
+        |zk| zk.submit_with(write(), drop),
+        |zk| zk.transaction().op(write()).submit().map(drop),
+        |zk| zk.submit_all([write()]).map(drop),
+    ];
+    for submit in ways {
+        in_virtual_time(|sim| {
+            let world = World::new(sim);
+            let zk = world.builder().connect().unwrap();
+            world.network.delay(Direction::ToClient, SECOND / 4);
+            let refusal = thread::scope(|threads| {
+                let writer = threads.spawn(|| {
+                    (0..1_000).find_map(|_| {
+                        thread::sleep(SECOND / 20);
+                        submit(&zk).err()
+                    })
+                });
+                thread::sleep(SECOND);
+                ends_by(SECOND, || zk.detach()).unwrap();
+                writer.join().unwrap()
+            });
+            assert!(matches!(refusal, Some(Error::Closed { sent: false, .. })), "{refusal:?}");
+        });
+    }
+}
+
+#[test]
+fn writes_are_accepted_again_after_a_failed_detach() {
+    in_virtual_time(|sim| {
+        let world = World::new(sim);
+        let zk = world.cut_off(world.builder().close_timeout(SECOND));
+        WAYS[0](&zk.with_timeout(3 * SECOND));
+        assert_lost_writes(zk.detach());
+        world.network.heal();
+        zk.submit(job(3)).unwrap().wait().unwrap();
     });
 }

@@ -1,8 +1,10 @@
 //! Which server the client tries first after a cut, with and without a write in flight.
 
+use std::net::TcpListener;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::Builder;
 use zookeeper_blocking::{Applied, Client, SessionState, Version};
 use zookeeper_sim::Sim;
@@ -76,6 +78,44 @@ fn local_session_ends_after_one_round_if_its_server_is_dead() {
         ends_by(SECOND, || await_state(&states, SessionState::Expired));
         await_state(&states, SessionState::Connected);
     });
+}
+
+/// Loses a write behind a load balancer whose next connection stays silent. Returns how long the
+/// client then needs to be served again.
+fn reconnect_time_behind_balancer(sim: Sim, members: usize, session: Duration) -> Duration {
+    let server = sim.ensemble(servers().members(members)).members()[0].address();
+    let balancer = Proxy::start(server);
+    let zk =
+        builder_at(&balancer.connect_string()).session_timeout(session).connect().expect("serves");
+    let guard = Lock::new(&zk, "/lock").and_then(|lock| lock.acquire()).expect("free");
+    thread::sleep(2 * SECOND);
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    balancer.retarget(silent.local_addr().expect("bound"));
+    let start = Instant::now();
+    lose_write(&zk, &balancer);
+    thread::sleep(SECOND);
+    balancer.retarget(server);
+    zk.exists("/").expect("serves");
+    assert!(guard.is_held());
+    start.elapsed()
+}
+
+#[test]
+fn handshake_at_the_address_of_a_lost_write_outlasts_a_stalled_follower() {
+    in_virtual_time(|sim| {
+        let time = reconnect_time_behind_balancer(sim, 3, 20 * SECOND);
+        assert!((10 * SECOND..12 * SECOND).contains(&time), "{time:?}");
+    });
+}
+
+#[test]
+fn sole_server_and_short_session_keep_the_quick_reconnect() {
+    for (members, session) in [(1, 20 * SECOND), (3, 16 * SECOND)] {
+        in_virtual_time(|sim| {
+            let time = reconnect_time_behind_balancer(sim, members, session);
+            assert!(time < 7 * SECOND, "{time:?}");
+        });
+    }
 }
 
 /// Returns a proxy for each of three servers, and a client whose next search has no backoff.

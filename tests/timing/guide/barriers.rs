@@ -4,9 +4,9 @@ use std::sync::Mutex;
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{ChildrenWatch, Modeled, value::Codec};
+use zookeeper_blocking::recipes::{Counter, DataWatch};
 use zookeeper_blocking::testing::{Ensemble, Proxy};
-use zookeeper_blocking::{Client, Error, Result};
+use zookeeper_blocking::{Client, Code, Error, Result};
 
 use crate::in_virtual_time;
 
@@ -32,7 +32,6 @@ fn survives(fault: fn(&Ensemble, &Proxy, &Client)) {
                         assert!(count() >= WORKERS.len() * round as usize, "{name} is early");
                         sleep(seconds * SECOND);
                         finished.lock().expect("no panic").push(round);
-                        String::new()
                     };
                     threads.spawn(move || {
                         sleep((seconds - 2) * SECOND);
@@ -74,37 +73,35 @@ fn batch_survives_a_partition_that_outlasts_the_session() {
 }
 
 #[test]
-fn batch_fails_if_the_servers_close_the_connection_at_each_write_of_a_result() {
+fn batch_fails_if_a_worker_may_not_write_its_counter() {
     in_virtual_time(|sim| {
-        let servers = sim.ensemble(Ensemble::builder().max_request(2_000));
-        let too_large = |_| "x".repeat(4_000);
-        let ended = run_batch(&servers.client().expect("serves"), WORKERS[0], too_large);
-        assert!(matches!(ended, Err(Error::ConnectionLoss { .. })), "{ended:?}");
+        let servers = sim.ensemble(Ensemble::builder());
+        super::only_writer_of(servers, "/batch/ann");
+        let ended = run_batch(&servers.client().expect("serves"), WORKERS[0], drop);
+        assert_eq!(ended.expect_err("refused").code(), Some(Code::NoAuth));
     });
 }
 
 #[test]
-fn worker_that_is_started_again_continues_with_its_first_missing_result() {
+fn worker_that_is_started_again_continues_with_its_first_unfinished_round() {
     in_virtual_time(|sim| {
         let servers = sim.ensemble(Ensemble::builder());
         let client = || servers.client().expect("serves");
         thread::scope(|threads| {
             for name in &WORKERS[1..] {
-                threads.spawn(|| run_batch(&client(), name, |_| String::new()).expect("finished"));
+                threads.spawn(|| run_batch(&client(), name, drop).expect("finished"));
             }
             let dying = client();
             let die_in_round_2 = |round| {
                 if round == 2 {
                     dying.detach().expect("connected");
                 }
-                String::new()
             };
             run_batch(&dying, WORKERS[0], die_in_round_2).expect_err("its client has ended");
 
             let rounds = Mutex::new(Vec::new());
             let record = |round| {
                 rounds.lock().expect("no panic").push(round);
-                String::new()
             };
             run_batch(&client(), WORKERS[0], record).expect("finished");
             assert_eq!(*rounds.lock().expect("no panic"), [2, 3]);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::{Election, Latch, election::CloseMode};
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Client, Result};
+use zookeeper_blocking::{CancellationToken, Client, Result};
 
 use super::LIMIT;
 use crate::in_virtual_time;
@@ -31,11 +31,17 @@ include!("programs/first_service.rs");
 fn next_leader_does_not_begin_in_the_middle_of_a_report() {
     in_virtual_time(|sim| {
         let servers = sim.ensemble(Ensemble::builder());
-        let zk = servers.client().expect("serves");
+        let stop = CancellationToken::new();
+        let zk = servers.client().expect("serves").with_cancellation(&stop);
         let latch = start(&zk, "a").expect("started");
         eventually("a report has begun", LIMIT, || OPEN_LINES.load(SeqCst) == 1);
 
-        let stopping = thread::spawn(move || stop(&zk, latch));
+        // The last lines of the program's `main`.
+        stop.cancel();
+        let stopping = thread::spawn(move || {
+            let resigned = latch.close(CloseMode::NotifyLeader);
+            zk.close().and(resigned)
+        });
         let next = Election::new(&servers.client().expect("serves"), "/reports/leader");
         let _leadership = next.expect("legal").campaign().expect("elected");
         assert_eq!(OPEN_LINES.load(SeqCst), 0);

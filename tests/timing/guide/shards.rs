@@ -1,7 +1,6 @@
 //! The program of `guide::tasks::shards`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,7 +8,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::recipes::membership::{Partition, PartitionState::Acquired};
 use zookeeper_blocking::recipes::{self, Partitioner, lock::Hold, value::Codec};
 use zookeeper_blocking::testing::Ensemble;
-use zookeeper_blocking::{Acl, Client, Permissions, Result, Version};
+use zookeeper_blocking::{Acl, CancellationToken, Client, Permissions, Result, Version};
 
 use super::{LIMIT, only_writer_of, text_of};
 use crate::in_virtual_time;
@@ -85,19 +84,24 @@ fn each_of_many_shards_makes_its_steps_as_often_as_one_of_few() {
         let servers = sim.ensemble(Ensemble::builder());
         let steps_of_each_shard = |count: u32| {
             let zk = servers.client().expect("serves");
-            let shards = Partitioner::new(&zk, &format!("/{count}"), "ann", 0..count);
+            let stop = CancellationToken::new();
+            let shards = Partitioner::new(
+                &zk.with_cancellation(&stop),
+                &format!("/{count}"),
+                "ann",
+                0..count,
+            );
             let member = shards.and_then(|it| it.start()).expect("started");
             let share = member.acquire_timeout(LIMIT).expect("the only member");
             let result = |shard| servers.node(&format!("/app/results/{shard}"));
             let steps =
                 || (0..count).filter_map(result).map(|it| it.stat.version as u32).sum::<u32>();
-            let stop = AtomicBool::new(false);
             thread::scope(|threads| {
-                threads.spawn(|| work(&share, "ann", &stop));
+                threads.spawn(|| work(&share, "ann"));
                 thread::sleep(Duration::from_secs(1));
                 let before = steps();
                 thread::sleep(Duration::from_secs(1));
-                stop.store(true, Relaxed);
+                stop.cancel();
                 (steps() - before) / count
             })
         };

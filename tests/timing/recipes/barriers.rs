@@ -79,3 +79,29 @@ fn slow_member_leaves_without_reading_the_members_of_the_next_round() {
         });
     });
 }
+
+#[test]
+fn member_whose_session_has_expired_does_not_begin_the_next_round_alone() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        let [own, peer] = [&client, &env.client()]
+            .map(|client| DoubleBarrier::new(client, "/double", 2).expect("legal"));
+        let enter = |barrier: &DoubleBarrier| {
+            let barrier = barrier.clone();
+            thread::spawn(move || barrier.enter_timeout(HOUR).expect("both come"))
+        };
+        let [inside, peer_inside] = [&own, &peer].map(enter).map(|it| it.join().expect("no panic"));
+        env.zk.expire(client.session_id()).expect("the session lives");
+        assert!(inside.leave().is_err());
+        let next = enter(&own);
+        thread::sleep(patience());
+        assert!(!next.is_finished());
+
+        peer_inside.leave().expect("it is the last");
+        let inside = [enter(&peer), next].map(|member| member.join().expect("no panic"));
+        for leaving in inside.map(|inside| thread::spawn(move || inside.leave())) {
+            leaving.join().expect("no panic").expect("both leave");
+        }
+    });
+}

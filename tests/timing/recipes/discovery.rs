@@ -146,3 +146,22 @@ fn picker_returns_to_its_failed_instances_after_a_second_without_an_error() {
         }
     });
 }
+
+#[test]
+fn picker_with_down_after_skips_its_only_instance_for_the_whole_window() {
+    in_virtual_time(|sim| {
+        let discovery = Discovery::new(&TestEnv::new(sim).client(), "/services").expect("legal");
+        let _registered = discovery.register(&ServiceInstance::new("mail")).expect("free");
+        let cache = discovery.open_cache("mail").expect("read");
+        for picker in [Picker::random(&cache), Picker::round_robin(&cache), Picker::sticky(&cache)]
+        {
+            let picker = picker.down_after(2, ms(10_000));
+            let fail = |_| picker.pick().map(|it| picker.note_error(&it));
+            assert_eq!((0..100).map_while(fail).count(), 2);
+            thread::sleep(ms(9_000));
+            assert_eq!((picker.pick(), picker.pick_where(|_| true)), (None, None));
+            thread::sleep(ms(1_100));
+            assert!(picker.pick().is_some());
+        }
+    });
+}

@@ -1,12 +1,12 @@
 //! The drop of a latch or a consumer waits for the program's closures, and for no server.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::recipes::election::CloseMode;
+use zookeeper_blocking::recipes::election::{CloseMode, Latch};
 use zookeeper_blocking::recipes::{Election, LockingQueue, Queue};
 use zookeeper_blocking::{Client, Result};
 
@@ -20,7 +20,9 @@ type Start = fn(&Client, Step) -> Result<Box<dyn Send>>;
 
 /// Each recipe that runs the program's code. It runs `step` once, or once on each thread.
 const RECIPES: [Start; 3] = [
-    |zk, step| Ok(Box::new(Election::new(zk, "/leader")?.latch(move |_| step())?)),
+    |zk, step| {
+        Ok(Box::new(Election::new(zk, "/leader")?.latch(move |it| it.iter().for_each(|_| step()))?))
+    },
     |zk, step| {
         let queue = Queue::new(zk, "/queue")?;
         queue.put("job")?;
@@ -110,5 +112,80 @@ fn running_listener_keeps_the_leadership_after_the_drop_of_its_client() {
         let close = || latch.expect("starts").close_timeout(CloseMode::Silent, Duration::ZERO);
         promptly("the close", close).expect_err("the listener is running");
         assert_eq!(next.join().expect("no panic").expect("elected"), Ok(()));
+    });
+}
+
+struct OnDrop<F: FnMut()>(F);
+
+impl<F: FnMut()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        self.0();
+    }
+}
+
+/// Each way to end a latch, and whether it calls the listener.
+const ENDS: [(fn(Latch), bool); 3] = [
+    (drop, true),
+    (|latch| latch.close(CloseMode::NotifyLeader).expect("resigns"), true),
+    (|latch| latch.close(CloseMode::Silent).expect("resigns"), false),
+];
+
+#[test]
+fn only_a_silent_close_leaves_the_flag_of_the_listener_set() {
+    for (end, notifies) in ENDS {
+        in_virtual_time(|sim| {
+            let zk = TestEnv::new(sim).client();
+            let leads = Arc::new(AtomicBool::new(false));
+            let flag = leads.clone();
+            let election = Election::new(&zk, "/leader").expect("legal");
+            let latch = election.latch(move |it| flag.store(it.is_some(), Ordering::SeqCst));
+            sleep(PROMPTLY);
+            assert!(leads.load(Ordering::SeqCst));
+            end(latch.expect("starts"));
+            assert_eq!(leads.load(Ordering::SeqCst), !notifies);
+        });
+    }
+}
+
+#[test]
+fn latch_resigns_after_the_drop_of_its_listener() {
+    for (end, _) in ENDS {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let election = || Election::new(&env.client(), "/leader").expect("legal");
+            let (sender, has_job_ended) = channel();
+            let job = OnDrop(move || {
+                sleep(ms(700));
+                let _ = sender.send(());
+            });
+            let latch = election().latch(move |_| _ = &job).expect("starts");
+            latch.wait_elected(HOUR).expect("alone");
+            let next = election();
+            let next = thread::spawn(move || {
+                next.campaign_timeout(HOUR).map(|_| has_job_ended.try_recv())
+            });
+            await_children(&env, "/leader", 2);
+            end(latch);
+            assert_eq!(next.join().expect("no panic").expect("elected"), Ok(()));
+        });
+    }
+}
+
+#[test]
+fn drop_of_a_latch_under_a_mutex_that_its_listener_needs_ends() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let mutex = Arc::new(Mutex::new(()));
+        let shared = mutex.clone();
+        let value = OnDrop(move || drop(shared.lock()));
+        let election = Election::new(&env.client(), "/leader").expect("legal");
+        let latch = election.latch(move |_| _ = &value).expect("starts");
+        latch.wait_elected(HOUR).expect("alone");
+        let locked = mutex.lock();
+        let since = Instant::now();
+        drop(latch);
+        assert!((CLOSE_TIMEOUT..CLOSE_TIMEOUT + ms(100)).contains(&since.elapsed()));
+        drop(locked);
+        await_children(&env, "/leader", 0);
     });
 }

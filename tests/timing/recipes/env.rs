@@ -103,6 +103,13 @@ pub(super) fn children(env: &TestEnv, path: &str) -> Vec<String> {
     env.zk.children(path).unwrap_or_default()
 }
 
+/// The contents of the items of the locking queue at `path`, in their order.
+pub(super) fn items(env: &TestEnv, path: &str) -> Vec<String> {
+    let prefix = format!("{path}/entries/");
+    let nodes = env.zk.tree().into_iter().filter(|(path, _)| path.starts_with(&prefix));
+    nodes.map(|(_, node)| String::from_utf8_lossy(&node.data.unwrap_or_default()).into()).collect()
+}
+
 #[track_caller]
 pub(super) fn await_children(env: &TestEnv, path: &str, count: usize) {
     let what = format!("{count} children of {path}");

@@ -1,43 +1,32 @@
 //! The time limits of the recipes, on the embedded server.
+//!
+//! A family of `src/recipes` has the same name here as in `tests/live/recipes`. The other files test
+//! what several families have in common.
 
 mod abandoned_requests;
 mod barriers;
+mod cache;
 mod deadlines;
-mod defaults;
 mod discovery;
 mod dropped_workers;
-mod elections;
+mod election;
 mod env;
 mod events;
-mod failed_work;
 mod first_reads;
-mod hand_overs;
-mod idle_watches;
-mod items_in_doubt;
-mod kept_nodes;
-mod large_replies;
 mod leases;
-mod locks;
-mod lost_guards;
-mod members;
+mod lock;
+mod membership;
 mod outages;
-mod polled_guards;
 mod progress;
-mod queues;
+mod queue;
 mod reads_in_flight;
-mod receivers;
 mod refusals;
-mod repeated_keeps;
 mod restores;
 mod retries;
-mod returning_items;
-mod revocations;
-mod rivals;
 mod round_trips;
 mod silence;
-mod stale_names;
-mod stored_numbers;
-mod subscriptions;
-mod values;
+mod tokens;
+mod value;
 mod waits;
 mod warnings;
+mod watch;

@@ -10,16 +10,21 @@ use zookeeper_blocking::recipes::queue::{ConsumerError, Item};
 use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{Counter, LockingQueue, Modeled, Queue};
 use zookeeper_blocking::testing::Direction;
-use zookeeper_blocking::{Acl, Client, Code, CreateMode, Permissions, Version};
+use zookeeper_blocking::{Acl, Client, Code, CreateMode, Permissions, Result, Version};
 use zookeeper_sim::Sim;
 
-use super::env::{HOUR, LIMIT, TestEnv, await_children, children, ms, patience};
+use super::env::{HOUR, LIMIT, TestEnv, assert_late, children, lock, ms, patience};
 use crate::in_virtual_time;
 use crate::support::proxy::Way;
 
 /// Calls `near` in a loop, while a process that is 100 ms further away in each direction runs
 /// `far`.
-fn beside_near_rival(sim: Sim, env: &TestEnv, near: impl Fn() + Sync, far: fn(&Client)) {
+fn beside_near_rival(
+    sim: Sim,
+    env: &TestEnv,
+    near: impl Fn() + Sync,
+    far: impl Fn(&Client) + Send + Sync + 'static,
+) {
     let connect_string = env.zk.connect_string();
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -40,75 +45,49 @@ fn beside_near_rival(sim: Sim, env: &TestEnv, near: impl Fn() + Sync, far: fn(&C
     });
 }
 
-#[test]
-fn far_adder_gets_a_turn_and_leaves_no_node() {
-    in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        let near = Counter::<i64>::new(&env.client(), "/a/count").expect("legal");
-        beside_near_rival(
-            sim,
-            &env,
-            || _ = near.add(1).expect("added"),
-            |client| {
-                let far = Counter::<i64>::new(client, "/a/count").expect("legal");
-                far.add(1_000_000).expect("it gets a turn");
-                thread::sleep(LIMIT);
-            },
-        );
-        assert!(near.get().expect("read") > 1_000_000);
-        await_children(&env, "/a", 1);
-    });
-}
+/// Each call that races, on the node "/work/entries" or on the holds beside it.
+const RACING_CALLS: [fn(&Client) -> Result<()>; 4] = [
+    |zk| Counter::<i64>::new(zk, "/work/entries")?.add(1).map(drop),
+    |zk| Counter::<i64>::new(zk, "/work/entries")?.update(|it| Some(it + 1)).map(drop),
+    |zk| Queue::new(zk, "/work/entries")?.take().map(drop),
+    |zk| LockingQueue::new(zk, "/work")?.get()?.consume(),
+];
 
 #[test]
-fn far_try_get_ends_without_an_error_beside_a_near_consumer() {
-    in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        let near = LockingQueue::new(&env.client(), "/queue").expect("legal");
-        near.put_many(["job"; 80]).expect("put");
-        let replace_item = || {
-            near.get().expect("an item").consume().expect("held");
-            near.put("job").expect("put");
-        };
-        beside_near_rival(sim, &env, replace_item, |client| {
-            let start = Instant::now();
-            LockingQueue::new(client, "/queue").expect("legal").try_get().expect("no error");
-            assert!(start.elapsed() < ms(15_000), "{:?}", start.elapsed());
+fn far_caller_gets_its_turn_if_all_hold_a_lock() {
+    for call in RACING_CALLS {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let near = env.client();
+            Queue::new(&near, "/work/entries")
+                .and_then(|it| it.put_many(["job"; 500]))
+                .expect("put");
+            let in_turn = move |zk: &Client| {
+                let _guard = lock(zk).acquire().expect("first come, first served");
+                call(zk).expect("it has no rival");
+            };
+            beside_near_rival(
+                sim,
+                &env,
+                || in_turn(&near),
+                move |far| (0..3).for_each(|_| in_turn(far)),
+            );
         });
-    });
+    }
 }
 
+/// A node that is created again could get the ACL that such a write carries.
 #[test]
-fn far_adder_gets_a_turn_although_the_acl_allows_no_children() {
+fn call_that_loses_until_its_deadline_writes_no_acl() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
-        fn counter(client: &Client) -> Counter<i64> {
-            let acl = Acl::world(Permissions::READ | Permissions::WRITE | Permissions::ADMIN);
-            Counter::new(client, "/count").expect("legal").acl([acl])
-        }
-        let near = counter(&env.client());
-        let add = || _ = near.add(1).expect("added");
-        beside_near_rival(sim, &env, add, |client| _ = counter(client).add(1).expect("a turn"));
-    });
-}
-
-#[test]
-fn far_producer_gets_the_room_that_a_slow_consumer_makes() {
-    in_virtual_time(|sim| {
-        let env = TestEnv::new(sim);
-        fn queue(client: &Client) -> Queue {
-            Queue::new(client, "/queue").expect("legal").max_items(1)
-        }
-        let near = queue(&env.client());
-        let consumer = near.consumer(|_| {
-            thread::sleep(LIMIT);
-            Ok::<_, String>(())
-        });
-        let _consumer = consumer.start().expect("a thread");
-        let put = || _ = near.put("near").expect("put");
-        beside_near_rival(sim, &env, put, |client| {
-            queue(client).put_timeout("far", 15 * LIMIT).expect("it gets a turn");
-        });
+        let zk = env.client();
+        zk.ensure_path("/count").expect("created");
+        let counter = Counter::<i64>::new(&zk, "/count").expect("legal");
+        let lose = |_| zk.set_data("/count", "1", Version::Any).ok().map(|_| 2);
+        assert_late(counter.update_timeout(ms(10_000), lose));
+        assert_eq!(counter.get().expect("read"), 1);
+        assert_eq!(env.zk.node("/count").expect("there").stat.aversion, 0);
     });
 }
 

@@ -10,7 +10,8 @@ use crate::failure::Failure;
 ///
 /// For bash, add this line to ~/.bashrc: source <(zkctl completions bash)
 ///
-/// Names are inserted with the quoting that they need. PowerShell gets only those that need none.
+/// The names of nodes are inserted with the quoting that they need. In PowerShell, only names that
+/// need no quoting are completed.
 #[derive(Args, Debug)]
 pub(crate) struct Completions {
     shell: Shell,

@@ -4,7 +4,7 @@ use std::collections::BinaryHeap;
 use clap::Args;
 use serde::Serialize;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::walk;
 
@@ -13,7 +13,7 @@ use crate::walk;
 pub(crate) struct Du {
     /// The node
     #[arg(default_value = ".")]
-    path: String,
+    path: LenientPath,
 
     /// Show the nodes down to this level
     #[arg(short = 'L', long, value_name = "LEVELS", default_value_t = 1)]
@@ -45,7 +45,7 @@ impl Du {
         let max_depth = walk::depth(&root).saturating_add(self.depth);
         // The path from the root to the last visited node. The totals of these nodes still grow.
         let mut ancestors: Vec<SubtreeTotal> = Vec::new();
-        walk::for_each(context, &root, None, |entry| {
+        walk::for_each(context, &root, None, walk::Content::Stats, |entry| {
             while ancestors.len() > walk::depth(&entry.path) - walk::depth(&root) {
                 totals.close(&mut ancestors, max_depth);
             }

@@ -1,6 +1,6 @@
 use clap::Args;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::existence::exists;
 use crate::failure::Failure;
 
@@ -8,7 +8,7 @@ use crate::failure::Failure;
 #[derive(Args, Debug)]
 pub(crate) struct Exists {
     /// The node
-    path: String,
+    path: LenientPath,
 }
 
 impl Exists {

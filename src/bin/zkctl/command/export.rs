@@ -1,39 +1,54 @@
 use clap::Args;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::transfer::{Location, Purpose, SelectionArgs, export};
 
 /// Write a subtree to stdout, in a format that `import` can restore
 ///
-/// Each line is a node as a JSON object: its path, its data as text (data) or base64 (data_b64),
-/// its ACL unless it and its parent are open, and the number of its next sequential child (counter).
-/// An ACL that looks like a mistake, as with a password for a hash, is marked (unchecked_acl). The
-/// topmost protected nodes are marked too (inherit_acl), so that a line added below is protected.
-/// If stdout is a file that others can read, it becomes private before the first protected node.
+/// The export is a consistent snapshot: it shows the subtree as it was at one point in time, even
+/// while others write to it. For that, zkctl first reads the subtree into $TMPDIR, where it uses up
+/// to 16 GiB.
 ///
-/// The first line also has the version of the format, whether ACLs are in the file (has_acls), and
-/// the patterns of --exclude (excluded). The last line has the count of the nodes, but only if all
-/// could be read. By it, `import` and `mirror` know that the file is whole.
+/// zkctl cannot take a snapshot if nodes keep coming and going faster than it can read them, for 10
+/// s. Busy locks on distant servers can cause that, so leave them out with --exclude. A snapshot is
+/// also impossible if the subtree does not fit into $TMPDIR or into those 16 GiB. It is impossible
+/// on servers without persistent watches too, which are ZooKeeper before 3.6 and ClickHouse Keeper.
 ///
-/// The export shows the subtree as it was at one moment, although its writers go on. For that it is
-/// first read into $TMPDIR, up to 16 GiB. No moment is found if items move faster than zkctl can read
-/// them for 10 s, if there is no such room, or on servers without persistent watches (before 3.6, and
-/// Keeper). The export is then still written, and a warning and its last line (in_doubt) name the
-/// nodes that have changed, or have lost a child. Servers report no change of an ACL alone, so an ACL may be of an earlier
-/// moment than the data of other nodes.
+/// Without a snapshot, the export is still written. A warning then names the nodes that have
+/// changed or have lost a child during the read. The last line of the export names them too
+/// (in_doubt).
 ///
-/// Ephemeral nodes and quotas are left out, with a note. Servers do not tell which nodes are
-/// containers or have a TTL, so they are exported like others. Versions and times are not kept. A
-/// node may have 90 MiB.
+/// A snapshot has two limits. Servers do not report a change of only an ACL, so an ACL in the
+/// export may be older than the data of other nodes. Servers may also hide the changes of nodes
+/// that you may not read. If an item moves to such a node during the read, it can be missing from
+/// the export. The export still succeeds then, and is marked as complete.
+///
+/// Ephemeral nodes and quotas are left out, and a note says so. Containers and nodes with a TTL are
+/// exported as ordinary nodes, because servers do not say which nodes these are. Versions and times
+/// are not kept. A node may have up to 90 MiB.
+///
+/// Each line is a JSON object for one node. It has the path, and the data as text (data) or as
+/// base64 (data_b64). It has the ACL, unless both the node and its parent are open to everybody. It
+/// has the number that the node's next sequential child will get (counter). An ACL that looks like
+/// a mistake, such as a password in place of a hash, is marked with unchecked_acl. The topmost
+/// protected nodes are marked with inherit_acl, so that a node that you add below them is protected
+/// too.
+///
+/// The first line also has the version of the format, whether the file has ACLs (has_acls), and the
+/// patterns of --exclude (excluded). The last line has the number of nodes, but only if all nodes
+/// could be read. That number tells `import` and `mirror` that the file is complete.
+///
+/// If stdout is a file that other users can read, zkctl makes the file private before it writes the
+/// first protected node. If you log in and pass --no-acl, every node counts as protected.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub(crate) struct Export {
     /// The node
     #[arg(default_value = ".")]
-    path: String,
+    path: LenientPath,
 
-    /// Print no count of ephemeral nodes. Warnings and errors are still printed
+    /// Do not print how many ephemeral nodes are left out. Warnings and errors are still printed
     #[arg(short, long)]
     quiet: bool,
 
@@ -44,7 +59,7 @@ pub(crate) struct Export {
 impl Export {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let source =
-            Location::Here(self.path).source(context, Purpose::Copy { checks_acls: false })?;
+            Location::Here(self.path.0).source(context, Purpose::Copy { checks_acls: false })?;
         export(context, &*source, self.selection, self.quiet)
     }
 }

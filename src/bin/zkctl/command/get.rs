@@ -3,7 +3,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use zookeeper_blocking::{Stat, op};
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::output::{Node, format_stat, hex_dump};
 use crate::request::{Request, Submit};
@@ -13,7 +13,7 @@ use crate::zkcli::WatchArgs;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Get {
     /// The node
-    path: String,
+    path: LenientPath,
 
     /// End the data with a newline
     #[arg(short, long)]
@@ -27,8 +27,8 @@ pub(crate) struct Get {
     #[arg(short, long, conflicts_with = "hex")]
     base64: bool,
 
-    /// Write the data as hexadecimal numbers and text side by side. A terminal gets binary data
-    /// like this anyway
+    /// Write the data as hexadecimal numbers and text, side by side. On a terminal, binary data is
+    /// shown like this by default
     #[arg(short = 'x', long)]
     hex: bool,
 

@@ -9,34 +9,52 @@ use crate::transfer::{
 
 /// Create the nodes of an export
 ///
-/// The format of the whole file is checked before the first write; a long pipe is kept in $TMPDIR
-/// for that. Nodes that are there already and equal are passed over, so an import that was
-/// interrupted continues when it is started again, with credentials that may read them. An
-/// export that is cut off is imported as far as it goes, and then fails; if its last line is not
-/// whole, delete that line first. For ACLs and sequence counters, see `zkctl cp --help`.
-/// import deletes nothing; `zkctl mirror @FILE PATH` does. For a directory, use `zkctl cp -r
-/// @DIRECTORY PATH`. A restore also brings back the queue items that were finished since the backup.
+/// import deletes nothing. To delete the nodes that the file lacks, use `zkctl mirror @FILE PATH`.
+/// To restore a directory, use `zkctl cp -r @DIRECTORY PATH`. A restore also brings back the queue
+/// items that were finished since the backup. For ACLs and sequence counters, see `zkctl cp
+/// --help`.
 ///
-/// A node whose path, data and ACL exceed 1 MiB together needs --max-buffer, and servers that
-/// accept it. That includes a node that was set to just below the limit. A node that is too large
-/// is refused only when its turn comes, so earlier nodes may be written by then.
+/// zkctl checks the format of the whole file before its first write. For that, it keeps a long
+/// input from a pipe in $TMPDIR. If an export is cut off, zkctl imports the nodes that it has, and
+/// then fails. If the export ends in the middle of a line, delete that line first.
 ///
-/// The file may be written by hand, with the fields of `export`, and with container (true) or
-/// ttl_ms. Other fields are ignored, unless they look like a misspelt one of these. Lines may be
-/// added to an export. To join exports, put a line for their common parent first.
+/// Nodes that exist already and are equal are skipped. So to continue an interrupted import, start
+/// it again, with credentials that may read the nodes that it has created.
 ///
-/// Where a line has no data or no acl, an existing node keeps them, and a warning names it; -f --exact
-/// changes it. "data":null erases the data. A new node without acl gets its parent's ACL, unless it is
-/// the root, or its parent's line has an acl: then it is open. An acl that is "" or null counts as
-/// none. In an export with has_acls, a line without acl is an open node, unless a line above it has
-/// inherit_acl.
+/// If the path, the data and the ACL of a node exceed 1 MiB together, you need --max-buffer, and
+/// servers that accept that size. This also affects a node whose data alone is just below the
+/// limit. zkctl refuses such a node only when it reaches it, so it may have written earlier nodes
+/// by then.
 ///
-/// The lines may be in any order, with empty lines and # comments, in UTF-8 or in UTF-16 with a
-/// byte order mark, and compressed with gzip. A line may have 128 MiB and 2,000,000 JSON values,
-/// a path 10,000 names,
-/// and a pipe 16 GiB. Lines in another order than that of `export` are sorted in up to 512 MiB,
-/// which is about a million nodes. A line near its limit of values takes up to 800 MB of memory,
-/// and a line with an ACL of 100 MB more than 2 GB.
+/// You can write the file by hand, or add lines to an export. A line has the fields that `zkctl
+/// export --help` describes. It may also have container (true) or ttl_ms. Other fields are ignored,
+/// unless their names look like typos of the known ones. To join several exports, put a line for
+/// their common parent first.
+///
+/// If a line has no data, an existing node keeps its data. If a line has no acl, an existing node
+/// keeps its ACL. A warning names such a node, and -f --exact overwrites it. "data":null erases the
+/// data. An acl that is "" or null counts as no acl.
+///
+/// A new node without acl inherits its parent's ACL. It is open to everybody instead if the file
+/// gives its parent an acl. With --exact, a new top node without acl is open too.
+///
+/// In an export with has_acls, a line without acl stands for an open node. That does not apply
+/// below a node that has inherit_acl.
+///
+/// In a file without has_acls, zkctl refuses a line without acl if the nearest acl above it does
+/// not let everybody read. It does so before its first write. Give that line an acl, or add
+/// "inherit_acl":true to the line with that nearest acl. If the node is meant to be open, pass
+/// --exact.
+///
+/// The lines may be in any order. Empty lines and comments that begin with # are skipped. So are
+/// lines that begin with "zkctl: ", because an export that has passed through a terminal contains
+/// zkctl's messages. The file may be in UTF-8, or in UTF-16 with a byte order mark. It may be
+/// compressed with gzip.
+///
+/// A line may have up to 128 MiB and 2,000,000 JSON values, and a path up to 10,000 names. A pipe
+/// may deliver up to 16 GiB. If the lines are not in the order of `export`, zkctl sorts them in up
+/// to 512 MiB of memory, which holds about a million nodes. A line with nearly 2,000,000 values
+/// takes up to 800 MB of memory. A line with an ACL of 100 MB takes more than 2 GB.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub(crate) struct Import {
@@ -46,7 +64,8 @@ pub(crate) struct Import {
     /// Create the subtree here instead of at its old path. For other servers, use -z or --profile
     path: Option<String>,
 
-    /// Overwrite the data and the ACL of nodes that differ, but no item of a queue with another
+    /// Overwrite the data and the ACL of nodes that differ. An item of a queue is never overwritten
+    /// with another item
     #[arg(short, long)]
     force: bool,
 
@@ -62,6 +81,7 @@ pub(crate) struct Import {
 
 impl Import {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        self.args.hide_progress_of_dry_run(context);
         if let (Some(path), false) = (&self.path, context.is_line) {
             Location::check_current_servers(path)
                 .map_err(|why| Failure::usage(format!("{path}: {why}")))?;

@@ -193,6 +193,7 @@ impl Command {
             Self::Lock(lock) => lock.only_prints(),
             Self::Man(man) => man.only_prints(),
             Self::Party(party) => party.only_prints(),
+            Self::Queue(queue) => queue.only_prints(),
             Self::Quota(quota) => quota.only_prints(),
             Self::Service(service) => service.only_prints(),
             Self::Watch(watch) => watch.only_prints(),

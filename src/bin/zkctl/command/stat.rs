@@ -1,7 +1,7 @@
 use clap::Args;
 use zookeeper_blocking::op;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::existence::no_node;
 use crate::failure::Failure;
 use crate::output::{Node, format_stat};
@@ -12,7 +12,7 @@ use crate::zkcli::WatchArgs;
 #[derive(Args, Debug)]
 pub(crate) struct Stat {
     /// The node
-    path: String,
+    path: LenientPath,
 
     #[command(flatten)]
     watch: WatchArgs,

@@ -1,18 +1,20 @@
 use clap::Args;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 
 /// Wait until the server has caught up with the leader
 ///
-/// Afterwards, a line of the same script reads at least what the other servers had by now. But the
-/// leader itself answers without waiting, so a read there can miss the latest write. To rule that
-/// out, write to any node instead.
+/// The later lines of the same script then see every write that any client had completed before the
+/// sync.
+///
+/// zkctl sends a transaction that changes nothing. Like a write, that transaction waits for the
+/// servers' disks, and adds a record to their logs.
 #[derive(Args, Debug)]
 pub(crate) struct Sync {
     /// Accepted from scripts for zkCli.sh; the server brings everything up to date
     #[arg(default_value = "/", hide_default_value = true)]
-    path: String,
+    path: LenientPath,
 }
 
 impl Sync {

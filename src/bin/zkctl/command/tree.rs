@@ -1,7 +1,7 @@
 use clap::Args;
 use zookeeper_blocking::path;
 
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::output::{AnsiColor, Node, shortened};
 use crate::walk;
@@ -11,13 +11,13 @@ use crate::walk;
 pub(crate) struct Tree {
     /// The node
     #[arg(default_value = ".")]
-    path: String,
+    path: LenientPath,
 
     /// Only draw this many levels below the node
     #[arg(short = 'L', long, value_name = "LEVELS")]
     depth: Option<usize>,
 
-    /// Also show the data, each on one line and not more than 60 characters of it
+    /// Also show the first 60 characters of each node's data, on one line
     #[arg(short, long)]
     data: bool,
 }
@@ -28,7 +28,8 @@ impl Tree {
         let root_depth = walk::depth(&root);
         // The number of unvisited children of each node on the path from the root to the last node.
         let mut remaining: Vec<i32> = Vec::new();
-        walk::for_each(context, &root, self.depth, |entry| {
+        let content = if self.data { walk::Content::Data } else { walk::Content::Stats };
+        walk::for_each(context, &root, self.depth, content, |entry| {
             let level = walk::depth(&entry.path) - root_depth;
             remaining.truncate(level);
             let mut line = match remaining.last_mut() {

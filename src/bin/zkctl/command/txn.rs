@@ -4,18 +4,21 @@ use zookeeper_blocking::{ClientTransaction, Error, OpResult, Version};
 
 use super::create::Create;
 use super::rm::check_delete_path;
-use crate::context::Context;
+use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::input::{DataArgs, max_data};
+use crate::line_source::Lines;
 use crate::mistakes::Origin;
 use crate::script;
-use crate::text_file::Lines;
 
 /// Apply several writes as one transaction: all of them or none
 ///
-/// Each line is one of: create [OPTIONS] PATH [DATA], set [-v VERSION] PATH DATA, rm [-v VERSION]
-/// PATH, check PATH VERSION. All of them are one request, which may have 1 MiB unless --max-buffer
-/// raises that. zkctl reads up to 100,000 lines, and 64 MiB or --max-buffer of text and of data.
+/// Each line is one operation: `create [OPTIONS] PATH [DATA]`, `set [-v VERSION] PATH DATA`, `rm
+/// [-v VERSION] PATH`, or `check PATH VERSION`.
+///
+/// All operations are sent in one request. That request may have up to 1 MiB, unless --max-buffer
+/// raises the limit. zkctl reads up to 100,000 lines. It reads up to 64 MiB of lines and up to 64
+/// MiB of data, or as much as --max-buffer if that is larger.
 #[derive(Args, Debug)]
 #[command(after_long_help = script::SYNTAX)]
 pub(crate) struct Txn {
@@ -41,7 +44,7 @@ enum Operation {
     #[command(hide = true)]
     Delete(Deletion),
     Check {
-        path: String,
+        path: LenientPath,
         version: i32,
     },
 }
@@ -144,7 +147,8 @@ impl Operation {
         match self {
             Self::Create(create) => context.path(&create.path),
             Self::Rm(deletion) | Self::Delete(deletion) => context.path(&deletion.path),
-            Self::Set { path, .. } | Self::Check { path, .. } => context.path(path),
+            Self::Set { path, .. } => context.path(path),
+            Self::Check { path, .. } => context.path(path),
         }
     }
 
@@ -171,9 +175,9 @@ impl Operation {
                 (transaction.op(create), size)
             }
             Self::Set { data, input, version, .. } => {
-                let data = input.read(context, &data)?;
+                let (data, version) = input.read_new_data(context, &data, &path, version)?;
                 let size = data.len();
-                (transaction.set_data(path, data, expected(version)), size)
+                (transaction.set_data(path, data, version), size)
             }
             Self::Rm(deletion) => (transaction.delete(path, expected(deletion.version)), 0),
             Self::Delete(deletion) => {

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 
 /// Print who the server says you are: SCHEME:USER, one per line
 ///
-/// The ACLs of nodes name you like this.
+/// ACLs refer to you by these names.
 #[derive(Args, Debug)]
 pub(crate) struct WhoAmI {}
 

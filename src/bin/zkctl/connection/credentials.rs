@@ -17,6 +17,10 @@ impl AddedLogins {
         self.0.lock().push((scheme.to_owned(), credential.into()));
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
     pub(super) fn add_to(&self, builder: ClientBuilder) -> ClientBuilder {
         let logins = self.0.lock().clone();
         logins.into_iter().fold(builder, |builder, (scheme, secret)| builder.auth(scheme, secret))

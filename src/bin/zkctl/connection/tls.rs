@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use clap::Args;
 use zookeeper_blocking::{Secret, Tls, TlsPassword};
 
+use super::read_once::read_once;
 use crate::failure::Failure;
 use crate::help::GLOBAL;
-use crate::text_file::{decode, expand, read_once};
+use crate::home::expand;
+use crate::text_file::decode;
 
 /// The settings of the options, or those of a profile.
 #[derive(Args, Clone, Debug, Default)]
@@ -21,7 +23,8 @@ pub(super) struct TlsArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub(super) ca_password_file: Option<PathBuf>,
 
-    /// The client's certificate for TLS (PEM, PKCS12 or JKS), and its key unless --key is given
+    /// The client's certificate for TLS (PEM, PKCS12 or JKS). Without --key, this file must contain
+    /// the key too
     #[arg(long, global = true, value_name = "FILE")]
     pub(super) cert: Option<PathBuf>,
 
@@ -38,8 +41,8 @@ pub(super) struct TlsArgs {
     #[arg(long, global = true, value_name = "FILE", requires = "cert")]
     pub(super) key: Option<PathBuf>,
 
-    /// Read the password of the key from this file, if it differs from that of its store [default:
-    /// $ZKCTL_KEY_PASSWORD]
+    /// Read the password of the key from this file, if it differs from the password of the key's
+    /// store [default: $ZKCTL_KEY_PASSWORD]
     #[arg(long, global = true, value_name = "FILE")]
     pub(super) key_password_file: Option<PathBuf>,
 }

@@ -6,6 +6,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use super::{Origin, warn};
 use crate::acl::AclList;
+use crate::connect_string::has_port;
 
 /// Passes data that `--` or `--literal` marks as data.
 pub(super) fn check(
@@ -76,15 +77,6 @@ fn attached_value<'a>(command: &Command, word: &'a str) -> Option<(char, &'a str
         };
         return is_valid.then_some((letter, value));
     }
-}
-
-/// Whether a text begins as `HOST:PORT` does.
-pub(super) fn has_port(text: &str) -> bool {
-    let text = text.split_once("://").map_or(text, |(_, servers)| servers);
-    let first = text.split([',', '/']).next().unwrap_or_default();
-    first.rsplit_once(':').is_some_and(|(host, port)| {
-        port.parse::<u16>().is_ok() && (host.starts_with('[') || !host.contains(':'))
-    })
 }
 
 /// Whether a word is close to a long option. Ordinary words are close to short names, as `--start`

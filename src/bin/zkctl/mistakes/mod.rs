@@ -3,15 +3,13 @@
 
 mod data;
 mod paths;
-mod secrets;
 
 use std::ffi::OsStr;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
 
-pub(crate) use paths::{check_prefix, takes_empty_names, with_checked_paths};
-pub(crate) use secrets::{up_to_colon, without_secrets};
+pub(crate) use paths::{check_prefix, is_lenient, with_checked_paths};
 
 use crate::escape::Stderr;
 
@@ -35,13 +33,13 @@ pub(crate) fn check_words(
     words: &[impl AsRef<OsStr>],
     origin: Origin,
 ) -> Result<(), clap::Error> {
-    let mut parent = "";
     while let Some((name, inner)) = matches.subcommand() {
         let Some(subcommand) = command.find_subcommand(name) else { return Ok(()) };
-        (parent, command, matches) = (command.get_name(), subcommand, inner);
+        command = subcommand;
+        matches = inner;
     }
     check_job(command, matches, words)
-        .and_then(|()| paths::check([parent, command.get_name()], matches, origin))
+        .and_then(|()| paths::check(command, matches, origin))
         .and_then(|()| check_delete(command, matches, origin))
         .and_then(|()| data::check(command, matches, words, origin))
         .map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, why + "\n"))

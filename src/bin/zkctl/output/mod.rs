@@ -31,8 +31,8 @@ pub(crate) struct OutputArgs {
     #[arg(long, global = true)]
     json: bool,
 
-    /// Print each record by this template, such as '{path}\t{version}' for find or stat; the names
-    /// are those that the command prints with --json
+    /// Print each record by this template, such as '{path}\t{version}' for find or stat. A template
+    /// can name the fields that the command prints with --json
     #[arg(long, global = true, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<Template>,
 
@@ -40,7 +40,8 @@ pub(crate) struct OutputArgs {
     #[arg(short = '0', long, global = true)]
     null: bool,
 
-    /// Colours: by default only on a terminal, and not if NO_COLOR is set
+    /// When to use colours. By default, zkctl uses them only on a terminal, and only if NO_COLOR is
+    /// not set
     #[arg(
         long,
         global = true,
@@ -50,7 +51,7 @@ pub(crate) struct OutputArgs {
     )]
     color: Color,
 
-    /// Show no progress bar; there is one only if stderr is a terminal
+    /// Show no progress bar. By default, zkctl shows one if stderr is a terminal
     #[arg(long, global = true)]
     no_progress: bool,
 }
@@ -82,7 +83,7 @@ pub(crate) struct Output {
     /// Whether stdout is a terminal.
     pub(crate) is_terminal: bool,
     pub(crate) has_colors: bool,
-    pub(crate) has_progress: bool,
+    pub(crate) has_progress: Cell<bool>,
     writer: RefCell<BufWriter<Stdout>>,
     is_mid_line: Cell<bool>,
     /// Whether a write fails if the reader of stdout has left.
@@ -113,7 +114,7 @@ impl Output {
                 Color::Never => false,
                 Color::Auto => io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
             },
-            has_progress: !args.no_progress && io::stderr().is_terminal(),
+            has_progress: Cell::new(!args.no_progress && io::stderr().is_terminal()),
             writer: RefCell::new(BufWriter::with_capacity(64 << 10, io::stdout())),
             is_mid_line: Cell::new(false),
             fails_without_reader: Cell::new(true),
@@ -137,7 +138,7 @@ impl Output {
             } else {
                 line_output.has_colors
             },
-            has_progress: self.has_progress && line_output.has_progress,
+            has_progress: Cell::new(self.has_progress.get() && line_output.has_progress.get()),
             ..line_output
         }
     }

@@ -26,8 +26,7 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn parse(srvr: &str) -> Self {
-        let field =
-            |name: &str| srvr.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+        let field = |name| zookeeper_blocking::srvr_field(srvr, name);
         let number = |name| field(name)?.parse().ok();
         let latency = |part| field("Latency min/avg/max")?.split('/').nth(part)?.parse().ok();
         // 3.8.0-${mvngit.commit.id}, built on 2024-12-29 17:54 UTC

@@ -23,8 +23,10 @@ pub(crate) fn diff(
 ) -> Result<(), Failure> {
     let selection = Selection::new(selection, true, first, second)?;
     selection.note_excluded_roots(context)?;
-    first.completeness().note_mark(context)?;
-    second.completeness().note_mark(context)?;
+    for side in [first, second] {
+        side.completeness().note_mark(context)?;
+        side.nodes_in_doubt().note(context, side.root())?;
+    }
     let mut listing = Listing::new(context, first.root(), ListingStyle::Diff { values });
     let mut report = SkipReport::new(context, false);
     let mut spared = 0;

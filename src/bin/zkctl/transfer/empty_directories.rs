@@ -58,7 +58,7 @@ impl<'a> EmptyDirectories<'a> {
             return Ok(());
         }
         Err(Failure::usage(format!(
-            "{}: not deleted, since {} has no file; add an empty zknode.data there, or --allow-incomplete",
+            "{}: not deleted, since {} has no file that is not excluded; add an empty zknode.data there, or --allow-incomplete",
             place(target_root, path),
             place(self.source.root(), parent)
         )))

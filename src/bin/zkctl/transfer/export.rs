@@ -26,12 +26,13 @@ pub(crate) fn export(
     selection: SelectionArgs,
     is_quiet: bool,
 ) -> Result<(), Failure> {
+    Progress::hide_beside_records(context);
     let root = source.root();
     let target = NewExport { root };
     let selection = Selection::new(selection, true, source, &target)?;
     source.catch_up()?;
     source.take_snapshot(context, selection.scope, &selection.pruning())?;
-    let progress = Progress::beside_records(context, format!("exporting {root}"));
+    let progress = Progress::new(context, format!("exporting {root}"));
     // The ancestors that are not open, the innermost last.
     let mut protected: Vec<String> = Vec::new();
     let mut is_restricted = false;
@@ -41,7 +42,7 @@ pub(crate) fn export(
             line.begin(selection.scope.acl, selection.arguments());
         }
         if let Some(count) = count {
-            line.end(count, source.doubts());
+            line.end(count, source.nodes_in_doubt());
         }
         while protected.last().is_some_and(|above| !is_below(&record.path, above)) {
             protected.pop();
@@ -53,7 +54,9 @@ pub(crate) fn export(
         } else if parent.is_some() && parent == protected.last().map(String::as_str) {
             line.state_open_acl();
         }
-        if !is_restricted && (hides_data(&record.acl) || has_hash(&record.acl)) {
+        let is_private =
+            record.may_be_protected || hides_data(&record.acl) || has_hash(&record.acl);
+        if is_private && !is_restricted {
             is_restricted = true;
             restrict_stdout(context)?;
         }
@@ -86,7 +89,7 @@ pub(crate) fn export(
     read.and(printed)?;
     report.end(source, root)?;
     selection.note_unmatched(context)?;
-    source.doubts().note(context, root)?;
+    source.nodes_in_doubt().note(context, root)?;
     source.note_losses(context)
 }
 

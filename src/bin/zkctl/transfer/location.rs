@@ -10,7 +10,7 @@ use super::side::{Purpose, Side, Target};
 use crate::connect_string::{check_no_credentials, split_servers};
 use crate::context::{Context, absolute_path};
 use crate::failure::{Failure, NO_NODE};
-use crate::text_file;
+use crate::home;
 
 /// `/path`, `zk:/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
 #[derive(Clone, Debug)]
@@ -61,7 +61,7 @@ impl FromStr for Location {
             (Some(name), _) if name.split('/').all(str::is_empty) => {
                 return Err("a file or a directory other than / must follow the @".into());
             }
-            (Some(name), _) if name.ends_with('/') || text_file::expand(name).is_dir() => {
+            (Some(name), _) if name.ends_with('/') || home::expand(name).is_dir() => {
                 Self::Directory(name.to_owned())
             }
             (Some(file), _) => Self::File(file.to_owned()),
@@ -182,7 +182,7 @@ impl Location {
         purpose: Purpose,
     ) -> Result<Sides, Failure> {
         if let Self::Here(path) = from {
-            let is_local = !context.is_line && path != "." && text_file::expand(path).is_dir();
+            let is_local = !context.is_line && path != "." && home::expand(path).is_dir();
             let node = context.path(path);
             if is_local && matches!(context.client()?.exists(&node), Ok(None)) {
                 let why = format!("{node}: no such node (write @{path} for the directory)");
@@ -232,6 +232,29 @@ impl Location {
         Ok(())
     }
 
+    /// Refuses a local name as the target of a move. The usual advice for such a name is a
+    /// directory, which a move refuses too.
+    pub(super) fn check_move_target(&self, context: &Context) -> Result<(), Failure> {
+        match self {
+            Self::File(name) => {
+                return Err(Failure::usage(format!(
+                    "@{name}: mv writes no file; see `zkctl export`"
+                )));
+            }
+            Self::Unclear(text)
+                if !context.is_line
+                    && other_meaning(text).is_some_and(|it| it.starts_with('@')) =>
+            {
+                let node = context.path(text);
+                return Err(Failure::usage(format!(
+                    "{text}: mv takes no directory; write {node} for the node"
+                )));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     /// As [`sides`](Self::sides), for two subtrees of ensembles.
     pub(super) fn subtrees(
         context: &Context,
@@ -249,7 +272,7 @@ impl Location {
             // A source does no harm unless there is such a directory: a missing node is an error.
             Self::Unclear(text)
                 if !context.is_line
-                    && (purpose == Purpose::Target || text_file::expand(text).is_dir()) =>
+                    && (purpose == Purpose::Target || home::expand(text).is_dir()) =>
             {
                 let other = other_meaning(text).unwrap_or_default();
                 let node = context.path(text);

@@ -18,14 +18,13 @@
 //! | Which nodes take part? | [`selection`], [`exclude`], [`pruning`] |
 //! | What differs, and what is to be done? | [`plan`], [`step`], [`inheritance`] |
 //! | What is refused, and what is asked? | [`copy`], [`moves`], [`empty_directories`] |
-//! | What does the user see? | [`listing`], [`report`], [`summary`], [`doubts`] |
+//! | What does the user see? | [`listing`], [`report`], [`summary`], [`nodes_in_doubt`] |
 //! | What may other users of the machine read? | [`privacy`] |
 
 mod copy;
 mod counter_steps;
 mod diff;
 mod directory;
-mod doubts;
 mod empty_directories;
 mod ensemble;
 mod exclude;
@@ -35,6 +34,7 @@ mod inheritance;
 mod listing;
 mod location;
 mod moves;
+mod nodes_in_doubt;
 mod plan;
 mod privacy;
 mod pruning;

@@ -8,6 +8,7 @@ use std::iter::Peekable;
 use zookeeper_blocking::{Acl, path};
 
 use super::inheritance::Inheritance;
+use super::privacy::{adds_readers, hides_data};
 use super::pruning::Pruning;
 use super::record::{Entry, GIT_PATH_END, Origin, Record, is_below, order, place, same_entries};
 use super::selection::{Filter, Presence, Selection};
@@ -24,6 +25,7 @@ pub(super) struct Plan<'a> {
     pruning: Pruning,
     scope: Scope,
     goal: Goal,
+    has_source_login: bool,
     inheritance: Option<Inheritance>,
     check_absence: Option<AbsenceCheck<'a>>,
     /// The surplus nodes above the current path, the innermost last.
@@ -63,7 +65,12 @@ impl<'a> Plan<'a> {
             pruning,
             scope: selection.scope,
             goal,
-            inheritance: selection.inherits_acls.then(Inheritance::default),
+            has_source_login: source.has_login(),
+            inheritance: if selection.inherits_acls {
+                Some(Inheritance::new(source))
+            } else {
+                None
+            },
             check_absence: None,
             surplus: Vec::new(),
             searched: None,
@@ -193,7 +200,13 @@ impl<'a> Plan<'a> {
             acl: is_other_acl && new.acl_origin == origin,
         };
         let mut changed = differing(Origin::Stated);
-        let kept = differing(Origin::Omitted);
+        let mut kept = differing(Origin::Omitted);
+        // The source's ACL is not meant for data that the source does not have.
+        let keeps_data = is_other_data && !changed.data && !old.bytes().is_empty();
+        if keeps_data && changed.acl && adds_readers(&old.acl, &new.acl) {
+            changed.acl = false;
+            kept.acl = true;
+        }
         if changed.any() {
             if let Err(failure) = self.check_update(&new, changed) {
                 // The old data must not get the new ACL. The children are still copied.
@@ -237,6 +250,7 @@ impl<'a> Plan<'a> {
 
     /// Removes the fields that are outside of the scope.
     fn select_fields(&self, new: &mut Record) {
+        new.may_be_protected = !self.scope.acl && (self.has_source_login || hides_data(&new.acl));
         if !self.scope.acl && (new.acl_origin != Origin::Unknown || new.acl != [Acl::open()]) {
             new.acl = vec![Acl::open()];
             new.acl_origin = Origin::Unknown;

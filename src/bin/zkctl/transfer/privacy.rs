@@ -1,4 +1,4 @@
-//! Which files of a backup other users must not read.
+//! Who may read a node, and which files of a backup other users must not read.
 
 use std::fs::{File, Metadata};
 use std::io;
@@ -11,6 +11,22 @@ use zookeeper_blocking::{Acl, Permissions};
 /// Whether not everybody may read the node.
 pub(super) fn hides_data(acl: &[Acl]) -> bool {
     !acl.iter().any(|it| it.scheme == "world" && it.permissions.contains(Permissions::READ))
+}
+
+/// Whether the ACL certainly lets all whom the entry names read the node.
+pub(super) fn lets_read(acl: &[Acl], named: &Acl) -> bool {
+    let is_same = |entry: &Acl| entry.scheme == named.scheme && entry.id == named.id;
+    !hides_data(acl) || readers(acl).any(is_same)
+}
+
+/// Whether somebody may read a node with the ACL `new` who may not with `old`. The scheme `auth`
+/// names the user of the copy, who has read the node.
+pub(super) fn adds_readers(old: &[Acl], new: &[Acl]) -> bool {
+    readers(new).any(|entry| entry.scheme != "auth" && !lets_read(old, entry))
+}
+
+fn readers(acl: &[Acl]) -> impl Iterator<Item = &Acl> {
+    acl.iter().filter(|entry| entry.permissions.contains(Permissions::READ))
 }
 
 /// Whether the ACL has the hash of a password.

@@ -3,6 +3,8 @@
 use std::panic::RefUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use zookeeper_blocking::{Client, Walk};
+
 use super::record::is_below;
 use crate::pattern::PatternSet;
 
@@ -32,6 +34,14 @@ impl Pruning {
 
     pub(super) fn skip(&self, path: &str) {
         *self.skipped.lock().unwrap_or_else(PoisonError::into_inner) = Some(path.to_owned());
+    }
+
+    /// Returns a walk over the subtree at `root` that reads only what is needed.
+    pub(super) fn walk(self, client: &Client, root: &str) -> Walk {
+        let root_len = root.trim_end_matches('/').len();
+        let is_pruned =
+            move |path: &str| path.get(root_len..).is_some_and(|below| self.contains(below));
+        client.walk(root).prune(is_pruned)
     }
 
     /// Whether no children are needed of the node at this path below the root.

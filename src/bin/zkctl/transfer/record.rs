@@ -8,6 +8,7 @@ use zookeeper_blocking::{Acl, CreateMode, op};
 
 use super::exclude::Exclude;
 use crate::failure::Failure;
+pub(crate) use crate::walk::is_below;
 
 /// Ends the path of git's directory, so that no node has the same path.
 pub(crate) const GIT_PATH_END: char = '\0';
@@ -46,6 +47,8 @@ pub(crate) struct Record {
     pub(crate) data_origin: Origin,
     pub(crate) acl: Vec<Acl>,
     pub(crate) acl_origin: Origin,
+    /// Whether the ACL is left out, but may hide the data. The node's file is private then.
+    pub(crate) may_be_protected: bool,
     pub(crate) kind: NodeKind,
     pub(crate) has_children: bool,
     /// Whether the node is a local directory without a file for its data, its ACL or its counter.
@@ -67,6 +70,8 @@ pub(crate) enum Origin {
     /// The ACL is empty. Earlier releases wrote that for open nodes of ClickHouse Keeper, but so
     /// does an unset variable. It counts as open, but as omitted for a protected node.
     Empty,
+    /// A new node gets the ACL of its parent in the target, which is not open.
+    Inherited,
     /// The side knows nothing about the field, so it is not compared.
     Unknown,
 }
@@ -89,6 +94,7 @@ impl Record {
             data_origin: Origin::Unknown,
             acl: vec![Acl::open()],
             acl_origin: Origin::Unknown,
+            may_be_protected: false,
             kind: NodeKind::Persistent,
             has_children: false,
             is_bare_directory: false,
@@ -104,7 +110,7 @@ impl Record {
 
     /// Returns the ACL, if the side states one.
     pub(crate) fn stated_acl(&self) -> Option<&[Acl]> {
-        if matches!(self.acl_origin, Origin::Stated | Origin::Empty) {
+        if matches!(self.acl_origin, Origin::Stated | Origin::Empty | Origin::Inherited) {
             Some(&self.acl)
         } else {
             None
@@ -134,11 +140,6 @@ pub(crate) fn same_entries(one: &[Acl], other: &[Acl]) -> bool {
 /// The order of a walk: a node, everything below it, and then its next sibling.
 pub(crate) fn order(one: &str, other: &str) -> Ordering {
     one.split('/').cmp(other.split('/'))
-}
-
-/// Whether a node is somewhere below another one.
-pub(crate) fn is_below(path: &str, other: &str) -> bool {
-    path.strip_prefix(other).is_some_and(|rest| rest.starts_with('/'))
 }
 
 /// Returns the path of a record below another root.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zookeeper_blocking::Acl;
 
-use super::doubts::Doubts;
 use super::exclude::Exclude;
+use super::nodes_in_doubt::NodesInDoubt;
 use super::pruning::{PathTest, Pruning};
 use super::record::{Entry, Record};
 use super::step::{Fields, Goal, Step, Update};
@@ -110,8 +110,8 @@ pub(crate) trait Side {
     }
 
     /// Returns the nodes that show another moment than the others. Comes after a read.
-    fn doubts(&self) -> Doubts {
-        Doubts::default()
+    fn nodes_in_doubt(&self) -> NodesInDoubt {
+        NodesInDoubt::default()
     }
 
     /// Returns a test for the paths at which this side may have something.
@@ -124,8 +124,18 @@ pub(crate) trait Side {
         Ok(None)
     }
 
-    /// Whether not everybody may read the nearest node above the root.
-    fn is_below_protected_node(&self) -> bool {
+    /// Returns the ACL of the nearest node above a missing root.
+    fn read_acl_above(&self) -> Result<Option<Vec<Acl>>, Failure> {
+        Ok(None)
+    }
+
+    /// Whether a root without a stated ACL is meant to be open, so that its copy inherits nothing.
+    fn has_open_root(&self) -> bool {
+        false
+    }
+
+    /// Whether this side is read with credentials, so that it may show protected nodes.
+    fn has_login(&self) -> bool {
         false
     }
 
@@ -140,12 +150,12 @@ pub(crate) trait Side {
     }
 
     /// In a local directory, a new node inherits its parent's ACL, and a copy of open nodes states
-    /// none.
+    /// none for existing nodes.
     fn is_directory(&self) -> bool {
         false
     }
 
-    /// Whether any node, selected or not, is unreadable because of a mistake in its ACL.
+    /// Whether any node, selected or not, may be unreadable because of a mistake in its ACL.
     fn has_invalid_acl(&self) -> bool {
         false
     }
@@ -237,6 +247,10 @@ pub(crate) struct WriteOptions<'a> {
     pub(crate) is_quiet: bool,
     /// How many steps may be spent on the sequence counters.
     pub(crate) counter_steps: u64,
+    /// Whether the source [has an open root](Side::has_open_root), and ACLs are copied.
+    pub(crate) has_open_root: bool,
+    /// Whether nodes are deleted only at the end, and only for [`Ending::Complete`].
+    pub(crate) holds_deletions: bool,
 }
 
 /// Applies the steps of a plan, while the plan still reads the target.
@@ -255,10 +269,12 @@ pub(crate) trait Writer {
 }
 
 /// How a plan has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// After all steps for a complete source.
+    /// After all steps for a complete source that shows one moment.
     Complete,
+    /// After all steps for a complete source that is not one moment.
+    InDoubt(NodesInDoubt),
     /// After all steps, but the source lacks nodes.
     Partial,
     /// After the step of a copy without `--recursive`.

@@ -9,6 +9,8 @@ pub(crate) struct Summary {
     pub(super) created: usize,
     pub(super) changed: usize,
     pub(super) deleted: usize,
+    /// Nodes that stay, because the source is not one moment.
+    pub(super) not_deleted: usize,
     /// Nodes whose counter of sequential children was advanced.
     pub(super) counters_advanced: usize,
     /// Nodes whose counter stays behind the source's counter.

@@ -5,45 +5,23 @@
 
 use std::cmp::Ordering;
 
-use zookeeper_blocking::path;
+use zookeeper_blocking::recipes::lock::parse_contender;
 
 /// Sorts the names of siblings.
 pub(super) fn sort(names: &mut [String]) {
     names.sort_unstable();
-    names.sort_by_cached_key(|name| turn(name));
+    names.sort_by_cached_key(|name| parse_contender(name));
 }
 
 /// Compares paths in the order of a walk: `/a/b` comes before `/a-b`, unlike in a comparison of the
 /// strings.
 pub(super) fn walk_order(one: &str, other: &str) -> Ordering {
     match one.split('/').zip(other.split('/')).find(|(one, other)| one != other) {
-        Some((one, other)) => (turn(one), one).cmp(&(turn(other), other)),
+        Some((one, other)) => (parse_contender(one), one).cmp(&(parse_contender(other), other)),
         // One path is an ancestor of the other, or they are equal.
         None => one.len().cmp(&other.len()),
     }
 }
-
-/// Returns the number of a contender, and whether it shares the lock. A writer that downgrades gives
-/// its number to its reader, which comes after it. Negative numbers are the latest.
-fn turn(name: &str) -> Option<(u32, bool)> {
-    let prefix = path::sequence_prefix(name)?;
-    let (_, is_shared) = CONTENDERS.iter().find(|(pattern, _)| prefix.ends_with(pattern))?;
-    Some((path::sequence(name)? as u32, *is_shared))
-}
-
-/// The text before the number in the names of Kazoo and Curator, and whether such a contender shares
-/// the lock.
-///
-/// Source: `NamePattern` in the library's `recipes/lock/who_holds.rs`.
-const CONTENDERS: [(&str, bool); 7] = [
-    ("__lock__", false),
-    ("__rlock__", true),
-    ("-lock-", false),
-    ("__WRIT__", false),
-    ("__READ__", true),
-    ("-latch-", false),
-    ("-lease-", true),
-];
 
 #[cfg(test)]
 mod tests {
@@ -68,5 +46,20 @@ mod tests {
         let paths = names.iter().flat_map(|name| [format!("/{name}"), format!("/{name}/child")]);
         let paths: Vec<String> = ["/".to_owned()].into_iter().chain(paths).collect();
         assert!(paths.is_sorted_by(|one, other| walk_order(one, other).is_lt()));
+    }
+
+    #[test]
+    fn contenders_of_apaches_recipes_are_in_the_order_of_their_turns() {
+        let expected = [
+            "z",
+            "x-72057594037927999-0000000001",
+            "a__lock__0000000002",
+            "lock-0000000003",
+            "x-72057594037927936-0000000004",
+        ];
+        let mut names = expected.map(String::from);
+        names.reverse();
+        sort(&mut names);
+        assert_eq!(names, expected);
     }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::{Stat, path};
 
 use super::order::{self, walk_order};
+use crate::walk::is_below;
 
 /// The visible rows of the tree. There is always at least one row, the root.
 pub(super) struct Tree {
@@ -215,11 +216,6 @@ fn subtree_end(rows: &[TreeRow], at: usize) -> usize {
     let Some(root) = rows.get(at) else { return at };
     let below = rows.iter().skip(at + 1).take_while(|row| is_below(&row.path, &root.path));
     at + 1 + below.count()
-}
-
-fn is_below(path: &str, root: &str) -> bool {
-    path.strip_prefix(root.trim_end_matches('/'))
-        .is_some_and(|rest| rest.len() > 1 && rest.starts_with('/'))
 }
 
 #[cfg(test)]

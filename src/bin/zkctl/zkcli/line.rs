@@ -4,7 +4,8 @@
 
 use super::{check_path, tip};
 use crate::failure::Failure;
-use crate::script::{MAX_WORDS, SplitError};
+use crate::secrets::without_password;
+use crate::words::{MAX_WORDS, SplitError};
 
 /// A line in the words of zkctl.
 #[derive(Debug, Default)]
@@ -87,7 +88,7 @@ impl Line {
             }
             // Refuse zkctl's own commands too: a stray `rm -rf /tmp` does nothing in zkCli.sh.
             _ => Err(Failure::usage(tip(command).unwrap_or_else(|| {
-                let command = command.escape_debug();
+                let command = without_password(command).escape_debug().to_string();
                 format!("zkCli.sh has no command '{command}'; `zkctl batch` runs those of zkctl")
             }))),
         }

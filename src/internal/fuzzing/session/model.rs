@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::proto::event::EventKind;
-use crate::session::batch::{BatchOutcome, BatchReplies};
+use crate::session::batch_replies::{BatchOutcome, BatchReplies};
 use crate::session::state::SessionState;
 use crate::session::watches::WatchId;
 use crate::session::{Change, Effect, Failure, Outcome, Request};
@@ -162,10 +162,10 @@ impl Model {
         let mut last_failed = None;
         for effect in std::mem::take(&mut self.effects) {
             match effect {
-                Effect::Done { token, outcome, armed, count } => {
+                Effect::Done { token, mut outcome, armed, count } => {
                     let expected = self.expected.remove(&token);
                     assert!(expected.is_some(), "{token:?} ends twice: {outcome:?}");
-                    let (failed, in_order) = match (&outcome, expected) {
+                    let (failed, in_order) = match (&mut outcome, expected) {
                         (Outcome::Batch(answers), Some(ExpectedOutcome::Answers(sent))) => {
                             assert_eq!(count, sent, "{token:?}");
                             let failed = self.check_answers(token, sent, answers);
@@ -251,9 +251,9 @@ impl Model {
 
     /// Checks that each request of a batch got the server's reply. Returns whether any request was
     /// lost.
-    fn check_answers(&self, token: RequestToken, count: u32, answers: &BatchReplies) -> bool {
+    fn check_answers(&self, token: RequestToken, count: u32, answers: &mut BatchReplies) -> bool {
         let mut lost = None;
-        for (index, ended) in (0..count).zip(answers.each()) {
+        for (index, ended) in (0..count).zip(answers.take_each()) {
             let member = BatchRequest { token, index };
             let response = self.responses.get(&member);
             match ended {

@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use super::srvr::{PROBE_REPLY_TIMEOUT, ServerRole, ServerStatus};
-use crate::io::net::four_letter;
+use crate::io::net::four_letter::{self, srvr_field};
 use crate::security::Security;
 use crate::session::hosts::Host;
 use crate::session::probing::ProbeResult;
@@ -92,8 +92,7 @@ fn first_if_stable(samples: &[Sample]) -> Option<&Sample> {
 impl Sample {
     fn parse(srvr: &str) -> Option<Self> {
         let ServerStatus::Serving(role, zxid) = ServerStatus::parse(srvr) else { return None };
-        let packets_received = srvr.lines().find_map(|line| line.strip_prefix("Received: "))?;
-        Some(Self { role, zxid, packets_received: packets_received.trim().parse().ok()? })
+        Some(Self { role, zxid, packets_received: srvr_field(srvr, "Received")?.parse().ok()? })
     }
 
     /// Whether this sample's zxid or packet count is higher than in `later`. If so, the two samples

@@ -1,7 +1,8 @@
-//! Parses a server's reply to the four-letter word `srvr`.
+//! A server's status, by its reply to the four-letter word `srvr`.
 
 use std::time::Duration;
 
+use crate::io::net::four_letter::srvr_field;
 use crate::security::Security;
 
 /// A server's status, from its reply to `srvr`. Servers allow that word by default.
@@ -26,8 +27,9 @@ pub(super) enum ServerRole {
 
 impl ServerStatus {
     pub(super) fn parse(srvr: &str) -> Self {
-        let mode = srvr.lines().find_map(|line| line.strip_prefix("Mode: "));
-        match (mode, parse_zxid(srvr)) {
+        let zxid = srvr_field(srvr, "Zxid").and_then(|zxid| zxid.strip_prefix("0x"));
+        let zxid = zxid.and_then(|hex| u64::from_str_radix(hex, 16).ok()).map(|zxid| zxid as i64);
+        match (srvr_field(srvr, "Mode"), zxid) {
             (Some("read-only"), _) => Self::ReadOnly,
             (Some("leader"), Some(zxid)) => Self::Serving(ServerRole::Leader, zxid),
             (Some("standalone"), Some(zxid)) => Self::Serving(ServerRole::Standalone, zxid),
@@ -59,11 +61,6 @@ impl ServerStatus {
     }
 }
 
-fn parse_zxid(srvr: &str) -> Option<i64> {
-    let line = srvr.lines().find_map(|line| line.strip_prefix("Zxid: 0x"))?;
-    u64::from_str_radix(line.trim(), 16).ok().map(|zxid| zxid as i64)
-}
-
 pub(super) const PROBE_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
@@ -73,7 +70,8 @@ mod tests {
     #[test]
     fn the_zxid_of_srvr_is_read_in_hex() {
         let text = "Zookeeper version: 3.8.0\nZxid: 0x1000000f2\nMode: standalone\n";
-        assert_eq!(parse_zxid(text), Some(0x1_0000_00f2));
-        assert_eq!(parse_zxid("Zxid: none"), None);
+        let serving = ServerStatus::Serving(ServerRole::Standalone, 0x1_0000_00f2);
+        assert_eq!(ServerStatus::parse(text), serving);
+        assert_eq!(ServerStatus::parse("Zxid: none\nMode: standalone\n"), ServerStatus::Unknown);
     }
 }

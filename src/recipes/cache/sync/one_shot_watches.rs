@@ -23,7 +23,7 @@ use crate::client::rules::reread::SessionConnection;
 use crate::client::session::Session;
 use crate::client::task::{Polled, Turn};
 use crate::client::watch::ArmedWatch;
-use crate::client::watch::queue::WatchQueue;
+use crate::client::watch::watch_queue::WatchQueue;
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;

@@ -5,7 +5,7 @@ use crate::client::call::ensure_path::EnsurePath;
 use crate::client::op::CreateMode;
 use crate::proto::child_names::ChildNames;
 use crate::recipes::common::name_style::NameStyle;
-use crate::recipes::lock::queue::LockQueue;
+use crate::recipes::lock::lock_queue::LockQueue;
 use crate::recipes::lock::role::ContenderRole;
 use crate::recipes::lock::who_holds::{ContenderName, LEASES};
 

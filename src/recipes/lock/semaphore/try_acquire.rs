@@ -13,7 +13,7 @@ use crate::deadline::Deadline;
 use crate::error::{Error, RecipeError, Result};
 use crate::recipes::common::protected_node::ProtectedNode;
 use crate::recipes::lock::guard::Hold;
-use crate::recipes::lock::queue::LockQueue;
+use crate::recipes::lock::lock_queue::LockQueue;
 use crate::recipes::lock::who_holds;
 
 /// Returns the lock, or `None` if the caller would have to wait for leases. `spare_leases` returns

@@ -3,15 +3,16 @@
 use super::Semaphore;
 use crate::client::call::Call;
 use crate::client::call::ensure_path::EnsurePath;
-use crate::client::call::read::{Existence, PendingExists};
+use crate::client::call::read::PendingExists;
 use crate::client::op;
+use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::Repeat;
 use crate::client::transaction::Transaction;
 use crate::client::watch::Watch;
 use crate::client::{Client, Pending};
 use crate::error::Result;
 use crate::proto::child_names::ChildNames;
-use crate::recipes::common::first_value::{self, FirstWrite};
+use crate::recipes::common::unwritten_node::{self, FirstWrite};
 
 impl Semaphore {
     /// Counts the leases and reads the maximum, in one round trip. Creates missing nodes.
@@ -64,9 +65,10 @@ impl Semaphore {
         if let Some((node, pending)) = pending_max {
             match call.wait(pending) {
                 Ok((data, stat)) => {
-                    if first_value::is_missing(&data, &stat) {
+                    if unwritten_node::is_unwritten(&data, &stat) {
                         let own = self.limit.encode(max);
-                        let stored = first_value::write(client, node, &own, &call.auxiliary())?;
+                        let stored =
+                            unwritten_node::write_first(client, node, &own, &call.auxiliary())?;
                         if stored != FirstWrite::Refused {
                             return Ok(None);
                         }

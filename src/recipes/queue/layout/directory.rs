@@ -99,11 +99,6 @@ pub(crate) fn directory_write_if_exhausted(
     }
 }
 
-/// Whether others than the first consumer write the directory, as each bounded put does.
-pub(crate) fn has_other_writers(stat: &Stat) -> bool {
-    !(0..=IN_USE_VERSION).contains(&stat.version)
-}
-
 /// Rewrites the directory with its own data, which makes its version [`IN_USE_VERSION`].
 fn mark_in_use(stat: &Stat, target: &Target, session: &Session, call: &Call<'_>) -> Result<()> {
     let data = match stat.data_length {

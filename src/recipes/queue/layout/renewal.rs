@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::client::op;
 use crate::client::task::background::Background;
 use crate::path;
-use crate::recipes::common::renewal::NodeCopy;
+use crate::recipes::common::node_copy::NodeCopy;
 
 /// Replaces the queue's node if the item at the path `removed` had one of the last numbers, and the
 /// queue is empty. Works in the background, because the caller has its item already.

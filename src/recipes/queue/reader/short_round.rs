@@ -18,14 +18,30 @@ pub(super) struct ShortRound {
     pub(super) has_rival: bool,
 }
 
+/// The first matching names, whose items may be gone.
+#[derive(Clone, Copy, Default)]
+pub(super) struct StaleNames {
+    pub(super) count: usize,
+    /// How many of them are more than a guess.
+    pub(super) likely_count: usize,
+}
+
+impl StaleNames {
+    /// Returns how many names a round only [checks](super::fetch). It reads the last likely name
+    /// with its data, because a checked item that exists costs another round.
+    pub(super) fn checked_count(self) -> usize {
+        self.likely_count.saturating_sub(1)
+    }
+}
+
 pub(super) enum AfterShortRound {
     /// Return the items that the round has found.
     AcceptBatch,
     /// Let the caller list the queue.
     List,
-    /// Read the wanted names, and this many further names.
-    ReadAgain { stale_count: usize },
-    /// Find out which of those names are stale, without their data. Then read the wanted names.
+    /// Read the wanted names, behind these names.
+    ReadAgain(StaleNames),
+    /// Find out which of this many further names are stale, without their data. Then read the wanted names.
     CheckNames { stale_count: usize },
     /// Let the caller back off, because other consumers were faster.
     ReportConflict,
@@ -72,7 +88,10 @@ impl QueueReader<'_> {
         if stale_count > 0 && !self.cache.contention.are_extra_reads_cheap(guessed_count) {
             return AfterShortRound::CheckNames { stale_count };
         }
-        AfterShortRound::ReadAgain { stale_count }
+        // The count for an id includes the names that are wanted.
+        let is_id = matches!(filter, ItemFilter::Id(_));
+        let likely_count = if is_id { 0 } else { estimate.min(stale_count) };
+        AfterShortRound::ReadAgain(StaleNames { count: stale_count, likely_count })
     }
 
     /// Estimates how many of the first names with this id are stale. Consumers take from the front

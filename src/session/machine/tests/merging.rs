@@ -47,6 +47,16 @@ impl Fixture {
         fixture
     }
 
+    /// Reads a node of its own in a blocking call. Nodes from 200 on are unknown.
+    fn get_blocking(&mut self, token: u32) {
+        self.machine.send_blocking(reads(OpCode::GetData, token..token + 1, token), self.now);
+    }
+
+    /// Returns the xid and the opcode of each frame that was written since the last call.
+    fn wrote_headers(&mut self) -> Vec<(i32, i32)> {
+        self.wrote().iter().map(|frame| (frame.xid, frame.op)).collect()
+    }
+
     /// Makes the first read. Its reply arrives after `ms` milliseconds.
     fn read_first(&mut self, ms: u64) {
         self.get(100);
@@ -86,10 +96,8 @@ fn neighbours_are_merged_and_each_gets_its_own_answer() {
     fixture.arm(OpCode::GetData, WatchKind::Data, "/a", 6);
     fixture.get(7);
     fixture.get(8);
-    let wrote = fixture.wrote();
-    let frames: Vec<_> = wrote.iter().map(|frame| (frame.xid, frame.op)).collect();
     // A write, and a read that sets a watch, keep their positions.
-    assert_eq!(frames, [(1, 22), (4, 5), (5, 4), (6, 4), (7, 22)]);
+    assert_eq!(fixture.wrote_headers(), [(1, 22), (4, 5), (5, 4), (6, 4), (7, 22)]);
     fixture.reply(1, 9, 0, &results(&[0, -101, 0])).unwrap();
     assert_eq!(
         fixture.observed(),
@@ -103,6 +111,60 @@ fn neighbours_are_merged_and_each_gets_its_own_answer() {
     fixture.reply(7, 9, -127, &[]).unwrap();
     assert_eq!(fixture.observed(), [Observed::Answered(7, -127), Observed::Answered(8, -127)]);
     assert_eq!(fixture.machine.last_zxid(), 9);
+}
+
+#[test]
+fn unknown_reads_overtake_blocking_calls_and_each_gets_its_own_answer() {
+    let mut fixture = Fixture::merging();
+    for token in [1, 201, 2, 202, 3] {
+        fixture.get_blocking(token);
+    }
+    let wrote = fixture.wrote();
+    assert_eq!(Vec::from_iter(wrote.iter().map(|it| (it.xid, it.op))), [(1, 4), (2, 4), (3, 22)]);
+    assert!(wrote[0].body.ends_with(b"/201\0") && wrote[1].body.ends_with(b"/202\0"));
+    fixture.reply(1, 9, -102, &[]).unwrap();
+    fixture.reply(2, 9, 0, &[]).unwrap();
+    fixture.reply(3, 9, 0, &results(&[0, -101, 0])).unwrap();
+    let answers = [(201, -102), (202, 0), (1, 0), (2, -101), (3, 0)];
+    assert_eq!(fixture.observed(), answers.map(|(token, code)| Observed::Answered(token, code)));
+}
+
+#[test]
+fn submitted_read_is_never_overtaken_and_a_write_overtakes_nothing() {
+    let mut fixture = Fixture::merging();
+    fixture.get(1);
+    fixture.get_blocking(2);
+    fixture.get_blocking(201);
+    fixture.get_blocking(3);
+    fixture.request(OpCode::SetData, 4, None);
+    assert_eq!(fixture.wrote_headers(), [(1, 22), (3, 4), (4, 4), (5, 5)]);
+}
+
+#[test]
+fn overtaken_reads_wait_only_for_the_requests_that_were_in_flight_before_them() {
+    let mut fixture = Fixture::merging();
+    fixture.read_first(0);
+    fixture.get_blocking(200);
+    fixture.get_blocking(1);
+    fixture.get_blocking(201);
+    assert_eq!(fixture.wrote_headers(), [(2, 4), (3, 4)]);
+    fixture.reply(2, 9, 0, &[]).unwrap();
+    fixture.get_blocking(202);
+    assert_eq!(fixture.wrote_headers(), [(4, 4), (5, 4)]);
+}
+
+#[test]
+fn overtaken_reads_come_back_unsent_with_their_own_frames() {
+    let mut fixture = Fixture::merging();
+    for token in [1, 2, 201, 3] {
+        fixture.get_blocking(token);
+    }
+    fixture.machine.disconnected(&mut fixture.effects);
+    let unsent = fixture.observed().into_iter().filter_map(|observed| match observed {
+        Observed::Unsent(token, bytes) => Some((token, merged::path_of(&bytes).to_vec())),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(unsent), [201, 1, 2, 3].map(|n| (n, format!("/{n}").into_bytes())));
 }
 
 #[test]

@@ -76,7 +76,11 @@ impl Exchange {
 
     fn send(&mut self, cost: &mut Cost) {
         let machine = &mut self.fixture.machine;
-        while self.backlog.front().is_some_and(|request| !machine.must_wait(request)) {
+        while let Some(request) = self.backlog.front() {
+            machine.make_way_for(request, self.fixture.now);
+            if machine.must_wait(request) {
+                break;
+            }
             machine.send(self.backlog.pop_front().unwrap(), self.fixture.now);
         }
         let wrote = self.fixture.wrote();
@@ -171,7 +175,71 @@ fn short_batches_need_no_sample() {
             Exchange::new(|_| SMALL).batches(OpCode::GetData, 0..count);
         (requests, round_trips)
     };
-    assert_eq!([2, 3, 4, 16].map(cost), [(1, 1), (1, 1), (4, 1), (16, 1)]);
+    assert_eq!([2, 3, 4, 16].map(cost), [(1, 1), (1, 1), (2, 1), (14, 1)]);
+}
+
+#[test]
+fn short_batches_merge_only_a_few_unknown_nodes_together() {
+    let mut exchange = Exchange::new(|n| if n < 100 { SMALL } else { LARGE });
+    exchange.batches(OpCode::GetData, 0..100);
+    // The replies give the allowance back.
+    for _ in 0..2 {
+        let batch = |n: u32| reads(OpCode::GetData, 100 + 2 * n..102 + 2 * n, n);
+        exchange.backlog.extend((0..10).map(batch));
+        assert_eq!(exchange.run().merged_bytes / LARGE, 3);
+    }
+}
+
+#[test]
+fn short_batch_is_merged_with_the_list_before_it() {
+    let mut exchange = Exchange::new(|_| SMALL);
+    exchange.backlog.extend([reads(OpCode::GetChildren, 1..2, 1), reads(OpCode::GetData, 2..5, 2)]);
+    assert_eq!(exchange.run().requests, 1);
+}
+
+#[test]
+fn first_lists_are_merged() {
+    let mut exchange = Exchange::new(|_| SMALL);
+    exchange.backlog.extend((0..2_000).map(|n| reads(OpCode::GetChildren, n..n + 1, n)));
+    let cost = exchange.run();
+    assert!(cost.requests < 80, "{cost:?}");
+}
+
+/// Submits 100 batches of 128 new nodes, each followed by a single request.
+fn batches_between(op: OpCode, size_of: fn(u32) -> usize) -> Cost {
+    let mut exchange = Exchange::new(size_of);
+    for n in 0..100 {
+        exchange.backlog.push_back(reads(OpCode::GetData, 128 * n..128 * (n + 1), 2 * n));
+        exchange.backlog.push_back(reads(op, 0..1, 2 * n + 1));
+    }
+    exchange.run()
+}
+
+#[test]
+fn other_requests_do_not_wait_for_samples_and_unsampled_nodes_are_not_merged() {
+    let cost = batches_between(OpCode::GetAcl, |_| SMALL);
+    assert!(cost.round_trips <= 3, "{cost:?}");
+    // Only the first batch gets its sample, because it waits for the read window anyway.
+    assert!(cost.merged_bytes < 128 * 2 * SMALL, "{cost:?}");
+}
+
+#[test]
+fn batches_of_known_nodes_ask_for_no_sample_while_another_has_been_given_up() {
+    let mut exchange = Exchange::new(|_| SMALL);
+    (0..2).for_each(|_| _ = exchange.batches(OpCode::GetData, 0..2_560));
+    for n in 0..20 {
+        exchange.backlog.push_back(reads(OpCode::GetData, 128 * n..128 * (n + 1), 2 * n));
+        exchange.backlog.push_back(reads(OpCode::GetAcl, 0..1, 2 * n + 1));
+    }
+    // Only the first batch has a sample. Each has five merged requests, and one behind it.
+    assert_eq!(exchange.run().requests, 16 + 20 * (5 + 1));
+    assert_eq!(exchange.batches(OpCode::GetData, 0..128).requests, 16 + 5);
+}
+
+#[test]
+fn single_reads_between_batches_keep_the_samples_and_let_them_share_round_trips() {
+    let cost = batches_between(OpCode::GetData, |_| SMALL);
+    assert!(cost.round_trips <= 9 && cost.requests < 12_800 / 5, "{cost:?}");
 }
 
 #[test]

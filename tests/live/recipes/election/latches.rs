@@ -70,7 +70,7 @@ fn latches_lead_one_after_the_other_and_are_notified_by_their_mode() {
     assert!(hears(&third_told).expect("elected") > next);
     drop(third);
     eventually("resigned", patience(), || env.nodes().is_empty());
-    assert!(third_told.recv().is_err(), "not a word");
+    assert_eq!(Vec::from_iter(third_told), [None], "a drop notifies");
     eventually("no watch left", patience(), || client.watch_count() == 0);
 }
 

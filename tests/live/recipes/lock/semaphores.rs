@@ -156,9 +156,10 @@ fn maximum_that_is_not_ours_is_refused_and_one_that_is_no_number_is_not() {
         let (why, words) = (error.recipe(), error.to_string());
         let is_right = matches!(why, Some(RecipeError::LimitMismatch { stored: 1, own: 2, .. }));
         assert!(
-            is_right && words.ends_with("has 1 leases; this handle was created with 2"),
+            is_right && words.contains("has 1 leases; this handle was created with 2"),
             "{words}"
         );
+        assert!(words.contains("`follow_max`") && words.contains("`set_max`"), "{words}");
     }
     await_seen(&env, NameStyle::Kazoo, [0, 0]);
     // Kazoo's `test_inconsistent_max_leases_other_data`.

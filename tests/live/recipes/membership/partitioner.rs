@@ -180,8 +180,7 @@ fn expired_member_is_notified_and_has_its_share_again_in_the_next_session() {
     await_state(&kept, PartitionState::Release);
     assert_eq!(kept.wait_change(&PartitionState::Release, ms(20)), None);
     let fences: BTreeMap<_, _> = lost.iter().map(|(item, hold)| (*item, hold.fence())).collect();
-    let released = lost.release();
-    assert!(matches!(released, Err(Error::SessionExpired { .. })), "{released:?}");
+    lost.release().expect("a lost share is no error");
     kept.release().expect("held");
     // Or the other would take all, and would have to give it up again.
     eventually("joined again", patience(), || doomed.presence().made > 1);

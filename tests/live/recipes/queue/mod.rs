@@ -4,6 +4,8 @@
 mod backlogs;
 mod bounds;
 mod consumers;
+mod counters;
+mod dead_letters;
 mod delays;
 mod directories;
 mod exactly_once;

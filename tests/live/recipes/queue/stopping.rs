@@ -31,6 +31,6 @@ fn handler_learns_that_its_consumer_ends_and_still_holds_the_item() {
             consumer.close_timeout(patience()).expect("ended")
         }
         assert_eq!(reports.recv_timeout(patience()), Ok((true, true)));
-        assert_eq!(queue.get().expect("an item").data(), b"2");
+        assert_eq!(queue.get().expect("an item").data(), b"1");
     }
 }

@@ -7,7 +7,6 @@
 //! `testDisconnectReconnectEventDoesNotFireValueWatcher`).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Instant;
 
@@ -15,9 +14,7 @@ use zookeeper_blocking::recipes::{
     AtomicValue, Counter, Modeled, NameStyle, SharedCount, value::BinaryNumber, value::Codec,
     value::Number,
 };
-use zookeeper_blocking::{
-    Acl, Applied, Client, Code, CreateMode, Error, Permissions, RecipeError, Version,
-};
+use zookeeper_blocking::{Acl, Applied, Client, Code, CreateMode, Error, RecipeError, Version};
 
 use crate::fixtures::clients;
 use crate::fixtures::clients::{is_late, ran_out};
@@ -25,8 +22,6 @@ use crate::fixtures::faults::figure;
 use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error, cancelled, ms};
 use crate::fixtures::nodes::{assert_ours, in_callback, we, whole};
 use crate::support::forge::{AUTO, Forge};
-use crate::support::log_lines::log_to;
-use crate::support::process::{alone, test_name};
 use crate::support::server::Place;
 use crate::support::wait::scaled;
 use crate::support::wire::op;
@@ -238,7 +233,7 @@ fn lost_reply_is_reported_and_lost_request_is_repeated_and_nothing_counts_twice(
         proxy.drop_request(code);
         let change = counter.add(1).expect("not made, so made again");
         expected += 1;
-        assert_eq!((change.after, change.lost), (expected, 1));
+        assert_eq!((change.after, change.lost), (expected, 0));
     }
     proxy.drop_reply_to(op::SET_DATA);
     let error = counter.add(1).expect_err("nobody can tell");
@@ -390,28 +385,4 @@ fn update_that_changes_nothing_does_not_wait_for_other_writers_to_stop() {
     counter.update(overtaken).expect("left as it is");
     let modeled = Modeled::new(&client, "/busy", Codec::text()).expect("legal");
     modeled.update(overtaken).expect("left as it is");
-}
-
-#[test]
-#[ignore = "takes long; use scripts/test"]
-fn starving_update_without_admin_warns_once() {
-    alone(test_name!("starving_update_without_admin_warns_once"), || {
-        let (sender, lines) = channel();
-        log_to(move |line| drop(sender.send(line.to_owned())));
-        let env = TestEnv::new();
-        let client = env.client();
-        let counter = counter::<i64>(&client);
-        counter.add(1).expect("added");
-        let acl = [Acl::world(Permissions::READ | Permissions::WRITE)];
-        client.set_acl("/counter", acl, Version::Any).expect("set");
-        let lose_until_two_refusals = |number| {
-            if client.stats().operations["set_acl"].failed < 2 {
-                client.set_data("/counter", "1", Version::Any).expect("set");
-            }
-            Some(number + 1)
-        };
-        counter.update_timeout(ms(3_600_000), lose_until_two_refusals).expect("updated");
-        let warnings = lines.try_iter().filter(|line| line.contains("ADMIN permission"));
-        assert_eq!(warnings.count(), 1);
-    });
 }

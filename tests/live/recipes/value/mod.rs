@@ -5,3 +5,4 @@ mod configurations;
 mod counters;
 mod fenced;
 mod modeled;
+mod private;

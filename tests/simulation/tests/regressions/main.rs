@@ -8,6 +8,7 @@ mod contention;
 mod endless_loops;
 mod fleets;
 mod kept_state;
+mod load_and_stalls;
 mod locks;
 mod members;
 mod queues;
@@ -17,7 +18,6 @@ mod releases;
 mod request_counts;
 mod restores;
 mod semaphores;
-mod sweep_cells;
 
 #[path = "../../examples/sweep"]
 mod sweep {

@@ -1,12 +1,12 @@
 //! What a whole fleet gets while some of its callers keep losing a race.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue, Queue};
-use zookeeper_blocking::testing::{Ensemble, Operation, Trigger};
-use zookeeper_blocking::{Acl, Client, Permissions, RecipeError, Version};
+use zookeeper_blocking::recipes::{Counter, Lock, Queue};
+use zookeeper_blocking::testing::Ensemble;
+use zookeeper_blocking::{Client, RecipeError, Version};
 use zookeeper_sim::{Sim, check};
 
 use crate::contention::distant_client;
@@ -21,17 +21,9 @@ const ADD: Open = |client| {
     let counter: Counter = Counter::new(client, NODE).unwrap();
     Box::new(move || counter.add(1).is_ok())
 };
-const UPDATE: Open = |client| {
-    let counter: Counter = Counter::new(client, NODE).unwrap();
-    Box::new(move || counter.update(|number| Some(number + 1)).is_ok())
-};
 const TAKE: Open = |client| {
     let queue = Queue::new(client, NODE).unwrap();
     Box::new(move || queue.take().is_ok())
-};
-const GET: Open = |client| {
-    let queue = LockingQueue::new(client, "/work").unwrap();
-    Box::new(move || queue.get().and_then(|held| held.consume()).is_ok())
 };
 const PUT: Open = |client| {
     let queue = Queue::new(client, NODE).unwrap().max_items(3);
@@ -82,97 +74,7 @@ fn server(sim: Sim) -> (&'static Ensemble, Client) {
 }
 
 #[test]
-fn far_callers_are_served_and_cost_the_fleet_about_a_quarter() {
-    for open in [ADD, TAKE, GET] {
-        check(1, move |sim| {
-            let (zk, admin) = server(sim);
-            Queue::new(&admin, NODE).unwrap().put_many(["job"; 1_500]).unwrap();
-            let near = Calls::start(zk, open, 2, 10, 50);
-            let alone = near.rate_during(5);
-            let far = Calls::start(zk, open, 6, 150, 50);
-            let together = near.rate_during(40);
-            assert!(together > 0.7 * alone, "{alone} a second, then {together}");
-            far.assert_served(6);
-        });
-    }
-}
-
-#[test]
-fn sixteen_far_writers_are_served_within_the_default_timeout() {
-    for open in [ADD, UPDATE] {
-        check(1, move |sim| {
-            let (zk, _) = server(sim);
-            Calls::start(zk, open, 2, 10, 50);
-            let far = Calls::start(zk, open, 16, 130, 10);
-            far.rate_during(120);
-            far.assert_served(64);
-        });
-    }
-}
-
-#[test]
-fn caller_whose_attempt_takes_over_a_second_is_served() {
-    for (open, round_trip) in [(ADD, 600), (GET, 300)] {
-        check(1, move |sim| {
-            let (zk, admin) = server(sim);
-            Queue::new(&admin, NODE).unwrap().put_many(["job"; 2_000]).unwrap();
-            Calls::start(zk, open, 2, 10, 50);
-            let far = Calls::start(zk, open, 1, round_trip, 10);
-            far.rate_during(40);
-            far.assert_served(3);
-        });
-    }
-}
-
-#[test]
-fn far_try_take_without_a_deadline_does_not_wait_for_the_end_of_the_backlog() {
-    check(1, |sim| {
-        let (zk, admin) = server(sim);
-        let queue = Queue::new(&admin, NODE).unwrap();
-        queue.put_many(["job"; 3_000]).unwrap();
-        Calls::start(zk, TAKE, 1, 0, 20);
-        let client = distant_client(zk, 150 * MS).with_timeout(Duration::MAX);
-        assert!(Queue::new(&client, NODE).unwrap().try_take().unwrap().is_some());
-    });
-}
-
-#[test]
-fn far_taker_that_starves_backs_off_between_two_pauses() {
-    check(1, |sim| {
-        let (zk, admin) = server(sim);
-        Queue::new(&admin, NODE).unwrap().put_many(["job"; 5_000]).unwrap();
-        // A new handle never pauses.
-        let never_pauses: Open = |client| {
-            let client = client.clone();
-            Box::new(move || Queue::new(&client, NODE).unwrap().take().is_ok())
-        };
-        Calls::start(zk, never_pauses, 1, 0, 20);
-        let client = distant_client(zk, 150 * MS);
-        let queue = Queue::new(&client, NODE).unwrap();
-        thread::spawn(move || queue.take_timeout(600_000 * MS));
-        let requests = || client.stats().operations["get_data"].ok;
-        let reads_in_two_seconds = || {
-            let before = requests();
-            sleep(2_000 * MS);
-            requests() - before
-        };
-        let mut between_pauses = 0;
-        let mut around_pause = 0;
-        // The backoffs are random, so one interval proves nothing.
-        for request in 1..=8 {
-            sim.eventually("a pause request", 20_000 * MS, || {
-                zk.node(NODE).unwrap().stat.aversion == request
-            });
-            around_pause += reads_in_two_seconds();
-            sleep(1_000 * MS);
-            between_pauses += reads_in_two_seconds();
-        }
-        assert!(3 * between_pauses < 2 * around_pause, "{between_pauses}, {around_pause}");
-    });
-}
-
-#[test]
-fn far_callers_that_cannot_win_cost_no_more_than_that() {
+fn far_callers_that_cannot_win_cost_the_others_little() {
     check(1, |sim| {
         let (zk, _) = server(sim);
         let foreign: Open = |client| {
@@ -189,51 +91,35 @@ fn far_callers_that_cannot_win_cost_no_more_than_that() {
 }
 
 #[test]
-fn producers_of_a_full_queue_are_served_and_do_not_pause_its_consumer() {
+fn producers_of_a_full_queue_are_served_and_keep_its_consumer_busy() {
     check(1, |sim| {
         let (zk, _) = server(sim);
         let near = Calls::start(zk, PUT, 5, 2, 0);
-        let far = Calls::start(zk, PUT, 1, 100, 0);
         let rate = Calls::start(zk, TAKE, 1, 2, 500).rate_during(90);
         assert!(rate > 1.9, "{rate}");
         near.assert_served(100);
-        far.assert_served(3);
     });
 }
 
+/// The remedy that the page on races advises.
 #[test]
-fn far_producer_is_served_beside_many_threads_with_a_short_timeout() {
+fn far_callers_with_a_lock_are_served_in_a_busy_fleet_and_after_an_outage() {
     check(2, |sim| {
         let (zk, _) = server(sim);
-        Calls::start(zk, TAKE, 1, 0, 40);
-        let impatient = distant_client(zk, 4 * MS).with_timeout(1_000 * MS);
-        let queue = Queue::new(&impatient, NODE).unwrap().max_items(3);
-        for queue in vec![queue; 20] {
-            thread::spawn(move || while !queue.put("job").is_err_and(|it| it.is_terminal()) {});
-        }
-        let far = Calls::start(zk, PUT, 1, 150, 0);
-        far.rate_during(40);
-        far.assert_served(3);
-    });
-}
-
-#[test]
-fn new_put_that_pauses_does_not_hold_up_the_older_puts_of_its_handle() {
-    check(2, |sim| {
-        let (zk, _) = server(sim);
-        Calls::start(zk, TAKE, 1, 0, 40);
-        let open = |time| Queue::new(&distant_client(zk, time), NODE).unwrap().max_items(100);
-        let near = open(2 * MS);
-        near.put_many(["job"; 100]).unwrap();
-        thread::spawn(move || while near.put("job").is_ok() {});
-        let queue = open(60 * MS);
-        let end = sim.now() + 60_000 * MS;
-        let put = || {
-            while sim.now() < end {
-                queue.put("job").unwrap();
-            }
+        let in_turn: Open = |client| {
+            let lock = Lock::new(client, "/turn").unwrap();
+            let add = ADD(client);
+            Box::new(move || lock.acquire().is_ok_and(|_guard| add()))
         };
-        thread::scope(|scope| (0..24).for_each(|_| _ = scope.spawn(put)));
+        let near = Calls::start(zk, in_turn, 8, 10, 0);
+        let far = Calls::start(zk, in_turn, 4, 150, 0);
+        far.rate_during(30);
+        near.assert_served(24);
+        far.assert_served(12);
+        zk.members()[0].stop().unwrap();
+        sleep(5_000 * MS);
+        zk.members()[0].restart().unwrap();
+        assert!(far.rate_during(30) > 0.4);
     });
 }
 
@@ -284,28 +170,6 @@ fn loser_names_its_rivals_while_its_read_waits_behind_a_bulk_read() {
         let counter: Counter = Counter::new(&client, NODE).unwrap();
         let error = counter.update_timeout(2_000 * MS, lose).unwrap_err();
         assert!(error.to_string().contains("other writers"), "{error}");
-    });
-}
-
-#[test]
-fn pause_request_does_not_undo_a_concurrent_change_of_the_acl() {
-    check(1, |sim| {
-        let (zk, admin) = server(sim);
-        let acl = || [Acl::open(), Acl::digest("new", "example", Permissions::READ)];
-        let proxy = zk.proxy().unwrap();
-        let operator = admin.clone();
-        let is_changed: &AtomicBool = Box::leak(Box::default());
-        let change = move || {
-            operator.set_acl(NODE, acl(), Version::Any).unwrap();
-            is_changed.store(true, SeqCst);
-        };
-        proxy.before(Trigger::new(Operation::SetAcl, NODE), change).unwrap();
-        let counter: Counter = Counter::new(&proxy.client().unwrap(), NODE).unwrap();
-        let lose = |_| admin.set_data(NODE, "1", Version::Any).ok().map(|_| 2);
-        counter.update_timeout(16_000 * MS, lose).unwrap_err();
-        let (found, stat) = admin.get_acl(NODE).unwrap();
-        assert!(is_changed.load(SeqCst) && stat.aversion == 2, "{stat:?}");
-        assert_eq!(found, acl());
     });
 }
 

@@ -1,24 +1,24 @@
 const WORKERS: [&str; 3] = ["ann", "bob", "eve"];
+const TIMEOUT: Duration = Duration::from_secs(600); // Longer than a round and an outage.
 
-/// Begins a round only when all workers have stored their results of the round before.
-fn run_batch(zk: &Client, name: &str, work: impl Fn(u32) -> String) -> Result<()> {
-    let zk = zk.with_timeout(Duration::from_secs(600)); // Longer than a round and an outage.
-    for round in 0..4 {
-        let results = format!("/batch/{round}");
-        let own = Modeled::new(&zk, &format!("{results}/{name}"), Codec::text())?;
-        if own.find()?.is_none() {
-            let result = work(round);
-            let mut stored = own.put(&result);
-            // A write without a reply may have been applied, but repeating this one does no harm.
-            for _ in 0..10 {
-                if let Err(Error::ConnectionLoss { .. } | Error::SessionExpired { .. }) = stored {
-                    stored = own.put(&result);
-                }
+/// Begins a round only when all workers have finished the round before.
+fn run_batch(zk: &Client, name: &str, work: impl Fn(i64)) -> Result<()> {
+    let zk = zk.with_timeout(TIMEOUT);
+    let finished = |name: &str| Counter::<i64>::new(&zk, &format!("/batch/{name}"));
+    for round in finished(name)?.get()?..4 {
+        for worker in WORKERS {
+            let changes = DataWatch::new(&zk, &format!("/batch/{worker}"))?;
+            while finished(worker)?.get()? < round {
+                changes.recv_timeout(TIMEOUT)?;
             }
-            stored?;
         }
-        let watch = ChildrenWatch::new(&zk, &results)?;
-        while watch.recv()?.is_none_or(|stored| stored.names.len() < WORKERS.len()) {}
+        work(round);
+        // A write without a reply may have been applied, but repeating this one does no harm.
+        while let Err(error) = finished(name)?.update(|_| Some(round + 1)) {
+            if !error.is_transient() && !matches!(error, Error::SessionExpired { .. }) {
+                return Err(error);
+            }
+        }
     }
     Ok(())
 }

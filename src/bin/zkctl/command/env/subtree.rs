@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::panic::RefUnwindSafe;
 
-use zookeeper_blocking::{Client, Error};
+use zookeeper_blocking::Error;
 
 use crate::context::Context;
 use crate::failure::{CHANGED, Failure};
-use crate::moment::{ChangeWatch, ChangedNode, MAX_WALKS};
+use crate::moment::{self, ChangedNode, Moment};
 use crate::walk::refused_path;
 
 /// The data of a node, or why it is unreadable.
@@ -20,46 +20,44 @@ pub(super) fn read_at_one_moment(
     is_excluded: impl Fn(&str) -> bool + Clone + Send + Sync + RefUnwindSafe + 'static,
 ) -> Result<Vec<(String, Node)>, Failure> {
     let client = context.client()?;
-    let mut changing = root.to_owned();
-    for _ in 0..MAX_WALKS {
-        let Some(watch) = ChangeWatch::start(context, client, root, is_excluded.clone())? else {
-            return read_until_equal(client, root, is_excluded);
-        };
-        let mut nodes = walk(client, root, is_excluded.clone())?.nodes;
-        let Some(moment) = watch.settle(false)? else { continue };
-        if let Some(path) = moment.in_doubt.first() {
-            changing = path.to_string();
-            break;
-        }
-        for (path, node) in moment.changed {
-            match node {
-                ChangedNode::Absent => nodes.remove(&*path),
-                ChangedNode::Present(state) => {
-                    nodes.insert(path.to_string(), Ok(state.data.clone().unwrap_or_default()))
+    let read = || {
+        let mut walk = Walk::default();
+        for node in client.walk(root).prune(is_excluded.clone()) {
+            let (path, node) = match node {
+                Ok((path, data, stat)) => {
+                    walk.zxids.extend((!is_excluded(&path)).then(|| (path.clone(), stat.mzxid)));
+                    (path, Ok(data))
                 }
-                ChangedNode::Refused(error) => nodes.insert(path.to_string(), Err(error)),
+                Err(error) => match unreadable_path(&error).filter(|path| *path != root) {
+                    Some(path) => (path.to_owned(), Err(error)),
+                    None => return Err(error),
+                },
             };
+            walk.nodes.insert(path, node);
         }
-        return Ok(in_walk_order(nodes));
-    }
-    Err(keeps_changing(&changing))
-}
-
-/// For servers without persistent watches: two equal walks show the moment between them.
-fn read_until_equal(
-    client: &Client,
-    root: &str,
-    is_excluded: impl Fn(&str) -> bool + Clone + Send + Sync + RefUnwindSafe + 'static,
-) -> Result<Vec<(String, Node)>, Failure> {
-    let mut last = walk(client, root, is_excluded.clone())?;
-    for _ in 0..MAX_COMPARISONS {
-        let next = walk(client, root, is_excluded.clone())?;
-        if next.zxids == last.zxids {
-            return Ok(in_walk_order(next.nodes));
+        Ok(walk)
+    };
+    let mut last = Walk::default();
+    let walk = || {
+        last = read()?;
+        Ok(true)
+    };
+    match moment::find(context, client, root, is_excluded.clone(), false, walk)? {
+        Some(Moment { in_doubt, changed }) => {
+            in_doubt.first().map_or(Ok(()), |path| Err(keeps_changing(path)))?;
+            changed.into_iter().for_each(|(path, node)| last.apply(&path, node));
         }
-        last = next;
+        // Without events, two equal walks show the moment between them.
+        None => {
+            let mut comparisons = 1..MAX_COMPARISONS;
+            while std::mem::replace(&mut last, read()?).zxids != last.zxids {
+                comparisons.next().ok_or_else(|| keeps_changing(root))?;
+            }
+        }
     }
-    Err(keeps_changing(root))
+    let mut nodes = Vec::from_iter(last.nodes);
+    nodes.sort_by(|(one, _), (other, _)| one.split('/').cmp(other.split('/')));
+    Ok(nodes)
 }
 
 #[derive(Default)]
@@ -69,32 +67,16 @@ struct Walk {
     zxids: Vec<(String, i64)>,
 }
 
-fn walk(
-    client: &Client,
-    root: &str,
-    is_excluded: impl Fn(&str) -> bool + Clone + Send + Sync + RefUnwindSafe + 'static,
-) -> Result<Walk, Failure> {
-    let mut walk = Walk::default();
-    for node in client.walk(root).prune(is_excluded.clone()) {
-        let (path, node) = match node {
-            Ok((path, data, stat)) => {
-                walk.zxids.extend((!is_excluded(&path)).then(|| (path.clone(), stat.mzxid)));
-                (path, Ok(data))
+impl Walk {
+    fn apply(&mut self, path: &str, node: ChangedNode) {
+        match node {
+            ChangedNode::Absent => self.nodes.remove(path),
+            ChangedNode::Present(state) => {
+                self.nodes.insert(path.into(), Ok(state.data.clone().unwrap_or_default()))
             }
-            Err(error) => match unreadable_path(&error).filter(|path| *path != root) {
-                Some(path) => (path.to_owned(), Err(error)),
-                None => return Err(error.into()),
-            },
+            ChangedNode::Refused(error) => self.nodes.insert(path.into(), Err(error)),
         };
-        walk.nodes.insert(path, node);
     }
-    Ok(walk)
-}
-
-fn in_walk_order(nodes: BTreeMap<String, Node>) -> Vec<(String, Node)> {
-    let mut nodes = Vec::from_iter(nodes);
-    nodes.sort_by(|(one, _), (other, _)| one.split('/').cmp(other.split('/')));
-    nodes
 }
 
 /// Returns the path of the node if the error lets a walk continue.

@@ -25,7 +25,7 @@ use zookeeper_blocking::testing::Record;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::text_file;
+use crate::home;
 
 const FILE_NAME: &str = "zkctl.data";
 const NEW_FILE_NAME: &str = "zkctl.data.new";
@@ -56,7 +56,7 @@ pub(super) struct StoredTree {
 impl DataDir {
     /// Creates the directory if needed, and locks it.
     pub(super) fn lock(path: &Path) -> Result<Self, Failure> {
-        let path = text_file::expand(path);
+        let path = home::expand(path);
         match open_locked(&path) {
             Ok(locked) => Ok(Self { path, _lock: locked, log: None }),
             Err(error) => Err(Failure::io(path.display(), error)),

@@ -15,8 +15,9 @@ use crate::failure::Failure;
 
 #[derive(Args, Debug)]
 pub(super) struct ImportArgs {
-    /// Start with the nodes of this export (a file, not a directory), unless --data has stored a
-    /// tree already. Of several exports with one node, the last decides
+    /// Start with the nodes of this export, which must be a file and not a directory. Nothing is
+    /// imported if the directory of --data has nodes from an earlier run. If several exports have
+    /// the same node, the last export wins
     #[arg(long = "import", value_name = "FILE")]
     pub(super) files: Vec<String>,
 
@@ -25,7 +26,8 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "STEPS", requires = "files")]
     counter_steps: Option<u64>,
 
-    /// As for `zkctl import`: take each export as it is, also an ACL that looks like a mistake
+    /// As for `zkctl import`: take each export literally, and accept an ACL that looks like a
+    /// mistake
     #[arg(long, requires = "files")]
     exact: bool,
 

@@ -15,8 +15,9 @@ use crate::units::duration;
 
 #[derive(Args, Debug)]
 pub(super) struct Settings {
-    /// Listen on this PORT or HOST:PORT; port 0 is a free one. Further members take the next ports,
-    /// unless each has its own address, separated by commas [default: 127.0.0.1:2181]
+    /// Listen on this PORT or HOST:PORT. With port 0, a free port is chosen. Further members take
+    /// the following ports. To give each member its own address, separate the addresses by commas
+    /// [default: 127.0.0.1:2181]
     #[arg(long, value_name = "ADDRESS", value_parser = address, value_delimiter = ',')]
     pub(super) listen: Vec<SocketAddr>,
 
@@ -51,8 +52,9 @@ pub(super) struct Settings {
     #[arg(long)]
     pub(super) read_only_mode: bool,
 
-    /// Choose the order of children, which is arbitrary, as on Apache's servers. The same seed and
-    /// the same requests give the same order; try others to find code that forgets to sort
+    /// The seed for the order in which children are listed. That order is arbitrary, as on Apache's
+    /// servers. The same seed and the same requests give the same order. Try other seeds to find
+    /// code that forgets to sort
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     seed: u64,
 

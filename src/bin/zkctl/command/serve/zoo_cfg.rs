@@ -12,17 +12,21 @@ use zookeeper_blocking::{JavaConfig, JavaProperty};
 use super::settings::{self, Settings, is_taken};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::text_file;
+use crate::home;
 use crate::units::buffer_size;
 
 pub(super) const HELP: &str = "\
-Settings of --config, in this spelling; others are named and ignored:
-  clientPort, clientPortAddress (127.0.0.1 without it), the client address of server.N, dataDir,
-  tickTime, minSessionTimeout, maxSessionTimeout, syncLimit, extendedTypesEnabled (true without
-  it), localSessionsEnabled, DigestAuthenticationProvider.superDigest, and these system properties
-  of Apache's server: readonlymode.enabled, znode.container.checkIntervalMs, jute.maxbuffer. Of
-  servers with the same client address, the further ones take the next ports. As on Apache's
-  servers, readonlymode.enabled grants no session without localSessionsEnabled, except in 3.4.";
+--config reads the following settings, which must be spelled like this: clientPort, \
+clientPortAddress, the client address of server.N, dataDir, tickTime, minSessionTimeout, \
+maxSessionTimeout, syncLimit, extendedTypesEnabled, localSessionsEnabled and \
+DigestAuthenticationProvider.superDigest. It also reads these system properties of Apache's server \
+from the file: readonlymode.enabled, znode.container.checkIntervalMs and jute.maxbuffer. zkctl \
+names each other setting, and ignores it.
+
+clientPortAddress defaults to 127.0.0.1, and extendedTypesEnabled defaults to true. If several \
+servers have the same client address, the first gets it, and the others take the following ports. \
+As on Apache's servers, readonlymode.enabled grants a session only with localSessionsEnabled. \
+Release 3.4 does not need that second setting.";
 
 /// Fills in the settings that no option has set.
 pub(super) fn complete(
@@ -32,7 +36,7 @@ pub(super) fn complete(
 ) -> Result<(), Failure> {
     let name = file.display();
     let invalid = |why: String| Failure::usage(format!("{name}: {why}"));
-    let opened = File::open(text_file::expand(file)).map_err(|error| Failure::io(&name, error))?;
+    let opened = File::open(home::expand(file)).map_err(|error| Failure::io(&name, error))?;
     let properties =
         JavaConfig::default().with_properties(name.to_string(), opened)?.properties()?;
     let mut config = ZooCfg::new(properties);

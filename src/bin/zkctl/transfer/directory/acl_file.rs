@@ -7,6 +7,8 @@
 //! world:anyone:cdrwa
 //! "only-here": world:anyone:r
 //! ```
+//!
+//! A backup of open nodes has a file with only the name `"."`: see [`OPEN_BACKUP`].
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,6 +23,16 @@ use crate::transfer::privacy::{has_hash, hides_data};
 use crate::transfer::record::same_entries;
 use crate::transfer::side::Purpose;
 
+/// The file of a backup of open nodes. It keeps a new copy of the directory, or of a part of it,
+/// from inheriting an ACL, and otherwise counts as no file. A plain open ACL would also open
+/// existing nodes, as when settings from a test system are deployed to protected nodes.
+///
+/// Because of the empty first line, earlier releases open no existing node either.
+pub(super) const OPEN_BACKUP: &str = "
+\".\": world:anyone:cdrwa
+# These nodes were open, so a copy to a new path is open too. Existing nodes keep their ACLs.
+";
+
 /// The ACLs that hold in a directory. `None` means that no file states one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DirectoryAcls {
@@ -34,20 +46,38 @@ impl DirectoryAcls {
         Self { own, exceptions: BTreeMap::new() }
     }
 
-    /// Reads the file of this node, if it has one.
+    /// Reads the file of this node, if it has one that states ACLs.
     pub(super) fn read(place: &Path, purpose: Purpose) -> Result<Option<Self>, Failure> {
         let Some(file) = node_file(place, ACL)? else { return Ok(None) };
-        let acls = Self::parse(&text_file::read(&file)?, purpose);
-        acls.map(Some).map_err(|why| invalid(&file, &why))
+        let text = text_file::read(&file)?;
+        let lines = |text| content_lines(text).map(|(_, line)| line);
+        if lines(&text).eq(lines(OPEN_BACKUP)) {
+            return Ok(None);
+        }
+        Self::parse(&text, purpose).map(Some).map_err(|why| invalid(&file, &why))
     }
 
     /// Returns what the root inherits from the directories around it.
     pub(super) fn above(directory: &Directory, purpose: Purpose) -> Result<Self, Failure> {
-        let files = directory.files_above(ACL)?;
-        let Some(nearest) = files.first() else { return Ok(Self::default()) };
-        let acls = Self::read(&nearest.directory, purpose)?.unwrap_or_default();
-        let child = nearest.path_to_root.split('/').nth(1).unwrap_or_default();
-        Ok(Self::new(acls.of_child(child).map(<[Acl]>::to_vec)))
+        for above in directory.files_above(ACL)? {
+            if let Some(acls) = Self::read(&above.directory, purpose)? {
+                let child = above.path_to_root.split('/').nth(1).unwrap_or_default();
+                return Ok(Self::new(acls.of_child(child).map(<[Acl]>::to_vec)));
+            }
+        }
+        Ok(Self::default())
+    }
+
+    /// Whether the root or a directory above it has any file, also [`OPEN_BACKUP`].
+    pub(super) fn has_file_for_root(directory: &Directory) -> Result<bool, Failure> {
+        Ok(node_file(&directory.path, ACL)?.is_some() || !directory.files_above(ACL)?.is_empty())
+    }
+
+    /// Whether [`OPEN_BACKUP`] is the only kind of file that applies to the root.
+    pub(super) fn is_open_backup(directory: &Directory) -> bool {
+        matches!(Self::has_file_for_root(directory), Ok(true))
+            && matches!(Self::read(&directory.path, Purpose::Target), Ok(None))
+            && Self::above(directory, Purpose::Target).is_ok_and(|acls| acls.own.is_none())
     }
 
     /// Returns the ACL of a child that has no file for it.
@@ -93,7 +123,9 @@ impl DirectoryAcls {
             }
         }
         // For an open node of ClickHouse Keeper, earlier releases wrote an empty line.
-        if own.is_empty() && text != "\n" && !text.starts_with("\n\"") {
+        let is_empty_acl =
+            text == "\n" || (text.starts_with("\n\"") && !exceptions.contains_key("."));
+        if own.is_empty() && !is_empty_acl {
             return Err("the file has no ACL for its directory, such as world:anyone:r".into());
         }
         if purpose.checks_acls() {

@@ -12,10 +12,13 @@ use std::path::{Path, PathBuf};
 use super::layout::{
     ACL, DATA, INCOMPLETE, NODE_FILES, TEMPORARY, at, invalid, node_file, open_directory,
 };
+use super::mark::{self, InDoubtLine};
 use super::unsynced::{Unsynced, sync_file};
 use crate::failure::Failure;
 use crate::text_file;
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::privacy::{private_mode, restrict, restricted_mode};
+use crate::transfer::step::Goal;
 
 /// What a file is to have.
 #[derive(Clone, Copy)]
@@ -75,10 +78,14 @@ impl<'a> Files<'a> {
         self.unsynced.sync(self.root)
     }
 
-    /// Removes this copy from the mark. A copy from one source does not complete another source.
-    pub(super) fn unmark(self) -> Result<(), Failure> {
+    /// Removes this copy from the root's mark, or leaves only its nodes in doubt. A merge does not
+    /// complete the copy of another source, but a mirror replaces it.
+    pub(super) fn unmark(self, goal: Goal, in_doubt: &NodesInDoubt) -> Result<(), Failure> {
         let mark = self.root.join(INCOMPLETE);
-        let lines = self.other_sources()?;
+        let mut lines = if goal == Goal::Merge { self.other_sources()? } else { String::new() };
+        if !in_doubt.is_empty() {
+            lines.extend([&InDoubtLine::text(&self.source, in_doubt), "\n"]);
+        }
         if lines.is_empty() { remove(&mark) } else { self.replace(&mark, (&lines).into()) }
     }
 
@@ -89,17 +96,8 @@ impl<'a> Files<'a> {
 
     /// Returns the lines of the root's mark that name other sources.
     fn other_sources(&self) -> Result<String, Failure> {
-        let mut others = String::new();
-        if let Some(mark) = node_file(self.root, INCOMPLETE)? {
-            for line in text_file::read(mark)?
-                .lines()
-                .map(str::trim)
-                .filter(|line| !line.is_empty() && *line != self.source)
-            {
-                others.extend([line, "\n"]);
-            }
-        }
-        Ok(others)
+        let Some(file) = node_file(self.root, INCOMPLETE)? else { return Ok(String::new()) };
+        Ok(mark::without_source(&text_file::read(file)?, &self.source))
     }
 
     /// Creates a node as a directory with these files of its own. The root may exist.

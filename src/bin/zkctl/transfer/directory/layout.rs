@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 
 use crate::failure::Failure;
-use crate::text_file;
+use crate::home;
 
 pub(super) const DATA: &str = "zknode.data";
 pub(super) const ACL: &str = "zknode.acl";
@@ -42,7 +42,7 @@ pub(super) struct FileAbove {
 impl Directory {
     pub(in crate::transfer) fn new(name: &str) -> Self {
         let name = name.trim_end_matches('/').to_owned();
-        Self { path: text_file::expand(&name), name }
+        Self { path: home::expand(&name), name }
     }
 
     /// Returns the path without symbolic links, also if its end does not exist yet.
@@ -67,6 +67,11 @@ impl Directory {
         let nearest = other.ancestors().find_map(identity);
         Ok(other.starts_with(&root)
             || directories(&root).any(|inner| nearest.is_some() && identity(&inner) == nearest))
+    }
+
+    pub(super) fn is_in_checkout(&self) -> bool {
+        let is_top = |top: &Path| [GIT, ".hg", ".svn"].iter().any(|it| top.join(it).exists());
+        self.real_path().is_ok_and(|root| root.ancestors().any(is_top))
     }
 
     /// Returns the files with this name above the root, the nearest first.

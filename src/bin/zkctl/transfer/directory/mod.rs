@@ -8,7 +8,7 @@
 //! | `zknode.data` | the data, as with Solr's `downconfig` | empty data; `cp` leaves an existing node's data |
 //! | `zknode.acl` | the ACL, also of all nodes below that have no such file: see [`acl_file`] | the parent's ACL |
 //! | `zknode.counter` | the number of the next sequential child | the number of children |
-//! | `zknode.incomplete` | the sources whose copies to here have not finished, one in a line | |
+//! | `zknode.incomplete` | the sources whose copies to here are not whole: see [`mark`] | |
 //! | `zknode.exclude` | the patterns that copies have left out below here, one in a line | none |
 //!
 //! A directory that would be empty gets an empty `zknode.data`, because git drops it otherwise.
@@ -23,6 +23,7 @@ mod exclude_file;
 mod files;
 mod layout;
 mod lock;
+mod mark;
 mod read;
 mod side;
 mod unsynced;

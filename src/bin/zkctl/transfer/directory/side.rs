@@ -1,18 +1,21 @@
 //! A directory as the source or the target of a copy.
 
+use std::cell::OnceCell;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
 use super::acl_file::DirectoryAcls;
-use super::layout::{ACL, DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
+use super::layout::{DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
 use super::layout::{at, child_names, directories, invalid, node_file};
 use super::lock::TargetLock;
 use super::write::{DirectoryWriter, LINK_STAYS};
-use super::{exclude_file, read};
+use super::{exclude_file, mark, read};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
+use crate::text_file;
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::pruning::{PathTest, Pruning};
 use crate::transfer::record::Record;
 use crate::transfer::side::{Completeness, Entries, OuterExcludes, Purpose, Scope};
@@ -23,11 +26,40 @@ pub(in crate::transfer) struct DirectorySide {
     directory: Directory,
     purpose: Purpose,
     lock: TargetLock,
+    marks: OnceCell<(Completeness, NodesInDoubt)>,
 }
 
 impl DirectorySide {
     pub(in crate::transfer) fn new(name: &str, purpose: Purpose) -> Self {
-        Self { directory: Directory::new(name), purpose, lock: TargetLock::default() }
+        Self {
+            directory: Directory::new(name),
+            purpose,
+            lock: TargetLock::default(),
+            marks: OnceCell::new(),
+        }
+    }
+
+    /// Returns what the marks in the directory and above it say.
+    fn marks(&self) -> &(Completeness, NodesInDoubt) {
+        self.marks.get_or_init(|| {
+            let mut in_doubt = NodesInDoubt::default();
+            let Ok(root) = self.directory.real_path() else {
+                return (Completeness::CutOff, in_doubt);
+            };
+            let places = root.ancestors().skip(1).map(Path::to_owned).chain(directories(&root));
+            let mut marks = places.map(|place| place.join(INCOMPLETE)).filter(|it| it.exists());
+            let unfinished = marks.find(|file| {
+                !file.is_file()
+                    || !text_file::read(file)
+                        .is_ok_and(|text| mark::add_nodes_in_doubt(&text, &mut in_doubt))
+            });
+            let completeness = match unfinished {
+                Some(file) => Completeness::Marked(file.display().to_string()),
+                None if root.join(DATA).exists() => Completeness::Complete,
+                None => Completeness::CompleteUnlessEmpty,
+            };
+            (completeness, in_doubt)
+        })
     }
 }
 
@@ -46,7 +78,8 @@ impl Side for DirectorySide {
         if self.purpose == Purpose::Target {
             let is_missing = !root.try_exists().map_err(at(root))?;
             // An empty directory is no node that could differ.
-            if is_missing || (is_empty(root)? && node_file(root, ACL)?.is_none()) {
+            if is_missing || (is_empty(root)? && DirectoryAcls::read(root, self.purpose)?.is_none())
+            {
                 return Ok(Box::new(std::iter::empty()));
             }
         }
@@ -54,8 +87,11 @@ impl Side for DirectorySide {
     }
 
     fn is_checkout(&self) -> bool {
-        let is_top = |top: &Path| [".git", ".hg", ".svn"].iter().any(|it| top.join(it).exists());
-        self.directory.real_path().is_ok_and(|root| root.ancestors().any(is_top))
+        self.directory.is_in_checkout()
+    }
+
+    fn has_open_root(&self) -> bool {
+        self.purpose.is_exact() || DirectoryAcls::is_open_backup(&self.directory)
     }
 
     fn is_directory(&self) -> bool {
@@ -74,15 +110,11 @@ impl Side for DirectorySide {
     }
 
     fn completeness(&self) -> Completeness {
-        let Ok(root) = self.directory.real_path() else { return Completeness::CutOff };
-        let places = root.ancestors().map(Path::to_owned).chain(directories(&root));
-        if let Some(mark) = places.map(|place| place.join(INCOMPLETE)).find(|mark| mark.exists()) {
-            Completeness::Marked(mark.display().to_string())
-        } else if root.join(DATA).exists() {
-            Completeness::Complete
-        } else {
-            Completeness::CompleteUnlessEmpty
-        }
+        self.marks().0.clone()
+    }
+
+    fn nodes_in_doubt(&self) -> NodesInDoubt {
+        self.marks().1.clone()
     }
 
     fn outer_excludes(&self) -> Result<Vec<OuterExcludes>, Failure> {

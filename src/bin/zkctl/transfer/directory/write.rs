@@ -1,14 +1,14 @@
 //! Applies the steps of a plan to a directory.
 //!
-//! However the copy ends, each node has its new ACL, or its old ACL and its old data. ACLs are
-//! inherited, so a directory with a stated ACL gets another one only after its children.
+//! However the copy ends, the ACL of a node lets nobody read data that it was not meant for. ACLs
+//! are inherited, so a directory with a stated ACL gets another one only after its children.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 
 use zookeeper_blocking::{Acl, path};
 
-use super::acl_file::{DirectoryAcls, same_acl};
+use super::acl_file::{DirectoryAcls, OPEN_BACKUP, same_acl};
 use super::files::{Content, Files};
 use super::layout::{ACL, COUNTER, DATA, Directory, EXCLUDE, INCOMPLETE, TEMPORARY};
 use super::layout::{child_names, invalid, list, node_file};
@@ -18,7 +18,8 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::input::max_data;
 use crate::output::counted;
-use crate::transfer::privacy::hides_data;
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
+use crate::transfer::privacy::{adds_readers, hides_data};
 use crate::transfer::record::{Record, is_below};
 use crate::transfer::side::{Ending, Purpose, WriteOptions, Writer};
 use crate::transfer::step::{Goal, SkipReason, Step, Update};
@@ -34,6 +35,8 @@ pub(super) struct DirectoryWriter<'a> {
     /// The root, and the nodes that earlier copies have marked as incomplete.
     marked: Vec<PathBuf>,
     acls_above: DirectoryAcls,
+    /// Whether the root of the source is open. Its step may state that, or the opposite.
+    has_open_root: bool,
     /// The last node that was created or updated, and its ancestors; the root first.
     open: Vec<OpenNode>,
     /// The symbolic links among the nodes, each with the hash of the data that it is to have. A
@@ -60,6 +63,7 @@ struct OpenNode {
     /// The ACLs that hold in the node now, and those that are to hold.
     acls: DirectoryAcls,
     wanted_acls: DirectoryAcls,
+    may_be_protected: bool,
     /// New data, until the node has its new ACL.
     pending_data: Option<Vec<u8>>,
     old_counter: u32,
@@ -93,6 +97,7 @@ impl<'a> DirectoryWriter<'a> {
             goal: options.goal,
             marked: vec![directory.path.clone()],
             acls_above: DirectoryAcls::above(directory, Purpose::Target)?,
+            has_open_root: options.has_open_root,
             open: Vec::new(),
             links: Vec::new(),
             excluded_file: None,
@@ -123,9 +128,12 @@ impl<'a> DirectoryWriter<'a> {
         node.want_acl(new.stated_acl());
         node.acl_file = node.wanted_acl_file();
         node.acls = node.wanted_acls.clone();
+        if new.path.is_empty() {
+            self.state_open_root()?;
+        }
 
         let acl_text = node.acl_file.as_ref().map(DirectoryAcls::to_text);
-        let data = Content { bytes: new.bytes(), is_private: node.acls.hides_data() };
+        let data = Content { bytes: new.bytes(), is_private: node.is_private() };
         if acl_text.is_none() && !new.has_children && !new.path.is_empty() {
             self.files.write_data(&node.place, data)?;
         } else {
@@ -163,9 +171,22 @@ impl<'a> DirectoryWriter<'a> {
         if changed.acl && hides_data(&new.acl) && !hides_data(&old.acl) {
             self.files.restrict_data(&node.place)?;
         }
+        // Without its ACL, nothing shows that the node has become protected since the last copy.
+        if changed.data && node.may_be_protected {
+            self.files.restrict_data(&node.place)?;
+        }
         node.old_counter = old.counter;
         node.may_become_file = (old.has_children || old.counter > 0) && !new.has_children;
-        if changed.data {
+        if changed.data && adds_readers(&old.acl, &new.acl) {
+            // The old data must not get the new readers, nor the new data keep the old readers.
+            let is_safe = !adds_readers(&new.acl, &old.acl);
+            let bytes = if is_safe { new.bytes() } else { b"" };
+            let is_private = node.is_private();
+            self.files.write_data(&node.place, Content { bytes, is_private })?;
+            if !is_safe {
+                node.pending_data = Some(new.data.unwrap_or_default());
+            }
+        } else if changed.data {
             node.pending_data = Some(new.data.unwrap_or_default());
         }
         match node.acls.own.clone() {
@@ -179,6 +200,15 @@ impl<'a> DirectoryWriter<'a> {
         }
         self.open.push(node);
         Ok(())
+    }
+
+    /// Lets a backup of open nodes say so, unless a file says it already.
+    fn state_open_root(&mut self) -> Result<(), Failure> {
+        if !self.has_open_root || DirectoryAcls::has_file_for_root(self.directory)? {
+            return Ok(());
+        }
+        let content = Content { bytes: OPEN_BACKUP.as_bytes(), is_private: false };
+        self.files.write_node_file(&self.directory.path, ACL, content)
     }
 
     /// The node's patterns move to the root: they must hold if the node comes back.
@@ -229,6 +259,9 @@ impl<'a> DirectoryWriter<'a> {
                 }
             }
             None => {
+                if let Some(acl) = new.stated_acl() {
+                    self.has_open_root = same_acl(Some(acl), None);
+                }
                 let acl = &self.acls_above.own;
                 InheritedAcl { now: acl.clone(), later: acl.clone() }
             }
@@ -240,6 +273,7 @@ impl<'a> DirectoryWriter<'a> {
             acls: DirectoryAcls::new(inherited.now.clone()),
             wanted_acls: DirectoryAcls::new(inherited.now.clone()),
             inherited,
+            may_be_protected: new.may_be_protected,
             pending_data: None,
             old_counter: 0,
             counter: new.counter,
@@ -324,7 +358,12 @@ impl Writer for DirectoryWriter<'_> {
         if ending == Ending::Failed {
             return Ok(());
         }
+        let has_root = !self.open.is_empty();
         self.leave(None)?;
+        // An existing checkout has settings that people edit, and is no backup.
+        if has_root && self.goal == Goal::Mirror && !self.directory.is_in_checkout() {
+            self.state_open_root()?;
+        }
         if let Some(file) = &self.excluded_file {
             context
                 .note(format_args!("{}: excluded, but still in the directory", file.display()))?;
@@ -341,22 +380,33 @@ impl Writer for DirectoryWriter<'_> {
                 context.report(&invalid(link, &why))?;
             }
         }
-        let is_whole =
-            ending == Ending::Complete || (ending == Ending::RootOnly && self.needs_only_root);
-        if !is_whole || self.lacks_nodes {
+        let in_doubt = match ending {
+            _ if self.lacks_nodes => return Ok(()),
+            Ending::Complete => NodesInDoubt::default(),
+            Ending::RootOnly if self.needs_only_root => NodesInDoubt::default(),
+            Ending::InDoubt(in_doubt) => in_doubt,
+            Ending::RootOnly | Ending::Partial | Ending::Failed => return Ok(()),
+        };
+        // Without any mark, the directory was whole, and this copy has changed nothing.
+        if !self.marked.iter().any(|place| place.join(INCOMPLETE).exists()) {
             return Ok(());
         }
         self.files.sync()?;
-        match self.goal {
-            Goal::Merge => self.files.unmark(),
-            Goal::Mirror => {
-                self.marked.iter().rev().try_for_each(|place| self.files.remove_mark(place))
-            }
+        if self.goal == Goal::Mirror {
+            self.files.mark()?;
+            let below_root = self.marked.iter().filter(|place| **place != self.directory.path);
+            below_root.rev().try_for_each(|place| self.files.remove_mark(place))?;
         }
+        self.files.unmark(self.goal, &in_doubt)
     }
 }
 
 impl OpenNode {
+    /// Whether other users must not read the file of the node's new data.
+    fn is_private(&self) -> bool {
+        self.may_be_protected || self.wanted_acls.hides_data()
+    }
+
     fn want_acl(&mut self, acl: Option<&[Acl]>) {
         if acl.is_some() && !same_acl(acl, self.acls.own.as_deref()) {
             self.wanted_acls.own = acl.map(<[Acl]>::to_vec);
@@ -384,7 +434,7 @@ impl OpenNode {
                 continue;
             }
             let place = directory.place(&path);
-            let has_own_file = matches!(node_file(&place, ACL), Ok(Some(_)));
+            let has_own_file = matches!(DirectoryAcls::read(&place, Purpose::Target), Ok(Some(_)));
             let is_inherited = same_acl(Some(&acl), self.wanted_acls.own.as_deref());
             if place.symlink_metadata().is_ok() && !has_own_file && !is_inherited {
                 self.wanted_acls.exceptions.insert(name, acl);
@@ -413,10 +463,8 @@ impl OpenNode {
             self.acls = self.wanted_acls.clone();
         }
         match self.pending_data.take() {
-            Some(data) => files.write_data(
-                &self.place,
-                Content { bytes: &data, is_private: self.wanted_acls.hides_data() },
-            ),
+            Some(data) => files
+                .write_data(&self.place, Content { bytes: &data, is_private: self.is_private() }),
             None => Ok(()),
         }
     }

@@ -11,7 +11,7 @@ use zookeeper_blocking::{Acl, Code, Error, Permissions, digest_id};
 
 use super::servers::Ensemble;
 use super::temporary_login::{PasswordFile, USER};
-use crate::failure::Failure;
+use crate::failure::{Failure, NOT_ALLOWED};
 use crate::retry::repeated;
 use crate::transfer::record::{place, same_entries};
 
@@ -70,7 +70,7 @@ impl Access {
     }
 
     fn grants(&self, acl: &[Acl], needed: &[Permissions], by: DigestMatch) -> Result<bool, Error> {
-        if needed.is_empty() || is_open(acl) {
+        if needed.is_empty() || grants_all_to_everybody(acl) {
             return Ok(true);
         }
         let login = self.login()?;
@@ -102,6 +102,11 @@ impl Access {
             && stored.iter().all(|entry| written.iter().any(|written| corresponds(written, entry))))
     }
 
+    /// Whether the entry names this user's login.
+    pub(super) fn is_own(&self, entry: &Acl) -> Result<bool, Error> {
+        Ok(self.login()?.has_logged_in_as(entry))
+    }
+
     pub(super) fn is_anonymous(&self) -> Result<bool, Error> {
         Ok(self.login()?.kind() == LoginKind::Anonymous)
     }
@@ -118,7 +123,12 @@ impl Access {
             return Ok((self.login()?.kind() == LoginKind::Usable).then(Acl::creator_all));
         }
         if self.temporary_entry.get().is_none() {
-            self.log_in(&self.password_file.create()?)?;
+            let password = self.password_file.create()?;
+            // No node names this login yet, and the file would fail the next copy too.
+            self.log_in(&password).map_err(|error| {
+                self.password_file.remove();
+                refused_login(error, "log in with --auth-file, or pass --no-acl")
+            })?;
         }
         Ok(self.temporary_entry.get().cloned())
     }
@@ -127,7 +137,11 @@ impl Access {
     pub(super) fn resume_login(&self) -> Result<(), Failure> {
         let Some(password) = self.password_file.read() else { return Ok(()) };
         if self.temporary_entry.get().is_none() && self.needs_temporary_login()? {
-            self.log_in(&password)?;
+            // The file stays, because it may belong to a copy to other servers.
+            self.log_in(&password).map_err(|error| {
+                let file = self.password_file.name();
+                refused_login(error, &format!("an earlier copy to this path has left it in {file}; remove that file unless the copy is to be continued on other servers"))
+            })?;
             self.has_resumed.set(true);
         }
         Ok(())
@@ -229,11 +243,21 @@ impl Login {
     }
 }
 
-fn digest_user(id: &str) -> &str {
+fn refused_login(error: Error, advice: &str) -> Failure {
+    if !matches!(error, Error::AuthFailed { .. }) {
+        return error.into();
+    }
+    let why = format!(
+        "the servers refuse the temporary digest login with which zkctl writes below protected nodes; {advice}"
+    );
+    Failure::Refused { code: NOT_ALLOWED, why }
+}
+
+pub(super) fn digest_user(id: &str) -> &str {
     id.split_once(':').map_or(id, |(user, _)| user)
 }
 
-fn is_open(acl: &[Acl]) -> bool {
+fn grants_all_to_everybody(acl: &[Acl]) -> bool {
     acl.iter().any(|entry| entry.scheme == "world" && entry.permissions.contains(Permissions::ALL))
 }
 

@@ -96,14 +96,9 @@ fn requests<'n>(
 /// helper may also connect from another address, and so have fewer rights.
 fn is_current(answer: &AclReply, walked: &Stat) -> bool {
     answer.as_ref().is_ok_and(|(acl, stat)| {
-        stat.czxid == walked.czxid && stat.aversion >= walked.aversion && !has_hidden_hash(acl)
+        let is_whole = !acl.iter().any(Acl::has_hidden_hash);
+        is_whole && stat.czxid == walked.czxid && stat.aversion >= walked.aversion
     })
-}
-
-/// Whether the server has put an `x` in place of a password hash, because the client may not change
-/// the ACL.
-pub(in crate::transfer) fn has_hidden_hash(acl: &[Acl]) -> bool {
-    acl.iter().any(|entry| entry.scheme == "digest" && entry.id.ends_with(":x"))
 }
 
 /// With more nodes than this, more connections are worth their cost.

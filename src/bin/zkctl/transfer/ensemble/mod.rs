@@ -10,12 +10,12 @@ mod sender;
 mod servers;
 mod set_acls;
 mod snapshot;
+mod spool_format;
 mod subtree;
 mod temporary_login;
 mod widened;
 mod write;
 
-pub(super) use acl_reader::has_hidden_hash;
 pub(super) use overlap::overlap;
 pub(super) use servers::Ensemble;
 pub(super) use subtree::Subtree;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use zookeeper_blocking::{Acl, Client, Error, PendingAll, Stat, WalkNodes, op};
 
-use super::acl_reader::{AclReader, PendingAcls, WalkedNode, has_hidden_hash};
+use super::acl_reader::{AclReader, PendingAcls, WalkedNode};
 use super::changes::ChangesSince;
 use super::counters;
 use super::servers::Ensemble;
@@ -27,16 +27,13 @@ pub(super) fn entries<'a>(
 ) -> Entries<'a> {
     let client = &ensemble.client;
     let levels = if scope.recursive { usize::MAX } else { 0 };
-    let root_len = root.trim_end_matches('/').len();
     let changes = changes.map(|changes| (changes, pruning.clone()));
-    let is_pruned =
-        move |path: &str| path.get(root_len..).is_some_and(|below| pruning.contains(below));
     Box::new(TreeReader {
         client: client.clone(),
         acls: if scope.acl { Some(AclReader::new(context, ensemble.clone())) } else { None },
         root: root.to_owned(),
         may_be_missing: purpose == Purpose::Target,
-        nodes: client.walk(root).max_depth(levels).prune(is_pruned).into_iter(),
+        nodes: pruning.walk(client, root).max_depth(levels).into_iter(),
         in_flight: VecDeque::new(),
         ready: VecDeque::new(),
         gone: None,
@@ -157,7 +154,7 @@ impl TreeReader<'_> {
                 }
                 (Err(error), _) | (_, Err(error)) => return Err(error.into()),
                 (Ok(Some(acl)), Ok(Some(data))) => {
-                    if acl.as_deref().is_some_and(has_hidden_hash) {
+                    if acl.iter().flatten().any(Acl::has_hidden_hash) {
                         self.gone = Some(path.clone());
                     }
                     self.ready.push_back(entry(&self.root, path, data, acl, &stat));
@@ -184,7 +181,7 @@ impl TreeReader<'_> {
     }
 
     fn is_gone(&self, path: &str) -> bool {
-        self.gone.as_ref().is_some_and(|gone| gone == "/" || is_below(path, gone))
+        self.gone.as_ref().is_some_and(|gone| is_below(path, gone))
     }
 
     /// Returns `None` if the node is gone. A request whose reply was lost is sent again.
@@ -238,7 +235,7 @@ pub(super) fn entry(
     if stat.is_ephemeral() {
         return Entry::Ephemeral(below_root(root, path));
     }
-    if acl.as_deref().is_some_and(has_hidden_hash) {
+    if acl.iter().flatten().any(Acl::has_hidden_hash) {
         let why = hidden_hashes(&path);
         return Entry::Unreadable(below_root(root, path), why);
     }
@@ -248,6 +245,7 @@ pub(super) fn entry(
         data_origin: Origin::Stated,
         acl_origin: if acl.is_some() { Origin::Stated } else { Origin::Unknown },
         acl: acl.unwrap_or_else(|| vec![Acl::open()]),
+        may_be_protected: false,
         kind: NodeKind::Persistent,
         has_children: stat.num_children > 0,
         is_bare_directory: false,

@@ -13,7 +13,7 @@ use super::set_acls::{NodeAcl, has_acl, set_acls};
 use super::widened::WidenedNodes;
 use crate::existence::is_private;
 use crate::failure::Failure;
-use crate::retry::{MAX_TRIES, is_lost, repeated};
+use crate::retry::{MAX_TRIES, is_retryable, repeated};
 use crate::transfer::privacy::hides_data;
 use crate::transfer::record::{Record, is_below};
 
@@ -28,9 +28,12 @@ pub(super) struct BatchSender {
 /// What is done together, in the order of the fields.
 #[derive(Default)]
 pub(super) struct WriteBatch {
+    /// The data of the nodes that get new readers in this batch, so that old data is never under
+    /// such an ACL. If that data cannot be written, the node does not get its new ACL.
+    pub(super) first: Option<Box<Self>>,
     /// The nodes that get a wider ACL in this batch, each with its final ACL.
     pub(super) widened: Vec<NodeAcl>,
-    /// For nodes that exist. They come first, so that new data is never under an old ACL.
+    /// For nodes that exist. They come before `data`, so that new data is never under an old ACL.
     pub(super) acls: Vec<NodeAcl>,
     /// The paths of nodes that exist, with their new data.
     pub(super) data: Vec<(String, Option<Vec<u8>>)>,
@@ -41,6 +44,18 @@ pub(super) struct WriteBatch {
     pub(super) finished: Vec<String>,
     /// The size of the paths and the data.
     pub(super) bytes: usize,
+}
+
+impl WriteBatch {
+    pub(super) fn set_data(&mut self, path: String, data: Option<Vec<u8>>) {
+        self.bytes += path.len() + data.as_ref().map_or(0, Vec::len);
+        self.data.push((path, data));
+    }
+
+    pub(super) fn delete(&mut self, path: String) {
+        self.bytes += path.len();
+        self.operations.push(Operation::Delete(path));
+    }
 }
 
 /// A write, with the whole path of its node.
@@ -92,9 +107,10 @@ impl BatchSender {
     }
 
     pub(super) fn send_if_full(&mut self) -> Result<(), Failure> {
-        let WriteBatch { acls, data, operations, counters, bytes, .. } = &self.batch;
+        let WriteBatch { first, acls, data, operations, counters, bytes, .. } = &self.batch;
         let count = acls.len() + data.len() + operations.len() + counters.len();
-        if count >= MAX_OPERATIONS || *bytes >= MAX_BYTES { self.send() } else { Ok(()) }
+        let bytes = bytes + first.as_ref().map_or(0, |first| first.bytes);
+        if count >= MAX_OPERATIONS || bytes >= MAX_BYTES { self.send() } else { Ok(()) }
     }
 
     fn send(&mut self) -> Result<(), Failure> {
@@ -140,21 +156,33 @@ struct BatchWriter {
 impl BatchWriter {
     /// Ends at the first error that is not about one node, after the operations of its batch.
     fn write_all(mut self, batches: &Receiver<WriteBatch>) -> Result<WriteOutcome, Failure> {
-        let widened = Arc::clone(&self.widened);
-        for batch in batches {
-            let _writing = widened.begin(batch.widened).ok_or_else(interrupted)?;
-            let with_old_acl = self.write_acls(batch.acls)?;
-            let data = batch.data.into_iter().filter(|(path, _)| !with_old_acl.contains(path));
-            let mut operations = batch.operations;
-            operations.splice(..0, data.map(|(path, data)| Operation::SetData(path, data)));
-            self.write(operations)?;
-            let report = &mut self.outcome.counters;
-            if !counters::advance(&self.client, batch.counters, report, || widened.must_stop())? {
-                return Err(interrupted());
+        let mut with_old_data = HashSet::new();
+        for mut batch in batches {
+            if let Some(first) = batch.first.take() {
+                with_old_data.extend(self.write_batch(*first)?);
             }
-            widened.narrow(&self.client, &batch.finished, |_, _| {})?;
+            batch.acls.retain(|(path, _)| !with_old_data.contains(path));
+            batch.widened.retain(|(path, _)| !with_old_data.contains(path));
+            self.write_batch(batch)?;
         }
         Ok(self.outcome)
+    }
+
+    /// Returns the nodes whose new ACL or new data the servers cannot hold.
+    fn write_batch(&mut self, batch: WriteBatch) -> Result<HashSet<String>, Failure> {
+        let widened = Arc::clone(&self.widened);
+        let _writing = widened.begin(batch.widened).ok_or_else(interrupted)?;
+        let mut unchanged = self.write_acls(batch.acls)?;
+        let data = batch.data.into_iter().filter(|(path, _)| !unchanged.contains(path));
+        let mut operations = batch.operations;
+        operations.splice(..0, data.map(|(path, data)| Operation::SetData(path, data)));
+        unchanged.extend(self.write(operations)?);
+        let report = &mut self.outcome.counters;
+        if !counters::advance(&self.client, batch.counters, report, || widened.must_stop())? {
+            return Err(interrupted());
+        }
+        widened.narrow(&self.client, &batch.finished, |_, _| {})?;
+        Ok(unchanged)
     }
 
     /// Returns the nodes whose new ACL the servers cannot hold.
@@ -175,8 +203,9 @@ impl BatchWriter {
     }
 
     /// Sends an operation again if its reply was lost: each has the same effect if it is performed
-    /// twice.
-    fn write(&mut self, mut operations: Vec<Operation>) -> Result<(), Error> {
+    /// twice. Returns the nodes whose new data the servers cannot hold.
+    fn write(&mut self, mut operations: Vec<Operation>) -> Result<Vec<String>, Error> {
+        let mut unchanged = Vec::new();
         let mut failed = Ok(());
         for tries in 1.. {
             let results = self.client.write_many(operations.iter().map(Operation::to_request));
@@ -185,7 +214,7 @@ impl BatchWriter {
                 let Err(error) = result else { continue };
                 let (name, path) = error.at().map_or(("", ""), |at| (at.op, &at.path));
                 match (error.code(), name) {
-                    _ if is_lost(&error) && tries < MAX_TRIES => again.push(operation),
+                    _ if is_retryable(&error) && tries < MAX_TRIES => again.push(operation),
                     _ if self.refused.as_ref().is_some_and(|above| is_below(path, above)) => {
                         self.outcome.not_created += 1;
                     }
@@ -202,6 +231,7 @@ impl BatchWriter {
                     }
                     (_, "set_data") if self.cannot_hold(&error) => {
                         self.outcome.not_changed += 1;
+                        unchanged.push(path.to_owned());
                         self.report(error);
                     }
                     (_, "create") if self.cannot_hold(&error) => {
@@ -217,7 +247,7 @@ impl BatchWriter {
             }
             operations = again;
         }
-        failed
+        failed.map(|()| unchanged)
     }
 
     /// Whether a node that a repeated create has found is the one that the first try has made.

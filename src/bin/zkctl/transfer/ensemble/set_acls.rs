@@ -2,7 +2,8 @@
 
 use zookeeper_blocking::{Acl, Client, Code, Error, op};
 
-use crate::retry::{MAX_TRIES, is_lost, repeated};
+use super::access::digest_user;
+use crate::retry::{MAX_TRIES, is_retryable, repeated};
 
 /// A path, and an ACL for it.
 pub(super) type NodeAcl = (String, Vec<Acl>);
@@ -26,7 +27,7 @@ pub(super) fn set_acls(
         };
         for (node, result) in std::mem::take(&mut left).into_iter().zip(results) {
             match result {
-                Err(error) if is_lost(&error) && tries < MAX_TRIES => left.push(node),
+                Err(error) if is_retryable(&error) && tries < MAX_TRIES => left.push(node),
                 Err(error)
                     if is_no_auth(&error) && tries > 1 && has_acl(client, &node.0, &node.1) =>
                 {
@@ -42,9 +43,8 @@ pub(super) fn set_acls(
 /// Whether a node that this user could read has got the ACL, as far as the server shows it.
 pub(super) fn has_acl(client: &Client, path: &str, acl: &[Acl]) -> bool {
     let is_same = |shown: &Acl, entry: &Acl| {
-        let hidden = shown.id.strip_suffix(":x").zip(entry.id.split_once(':'));
-        let is_same_id =
-            shown.id == entry.id || hidden.is_some_and(|(shown, (user, _))| shown == user);
+        let is_same_id = shown.id == entry.id
+            || (shown.has_hidden_hash() && digest_user(&shown.id) == digest_user(&entry.id));
         let is_login = entry.scheme == "auth" && !matches!(&*shown.scheme, "world" | "ip");
         shown.permissions == entry.permissions
             && (is_login || (shown.scheme == entry.scheme && is_same_id))

@@ -7,17 +7,18 @@ use std::iter::{self, Peekable};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use zookeeper_blocking::{Acl, Client, Permissions, op, path};
+use zookeeper_blocking::{Client, op, path};
 
 use super::counters;
 use super::read::{self, below_root};
+use super::spool_format::load;
 use crate::existence::{is_private, no_node};
 use crate::failure::Failure;
 use crate::moment::ChangedNode;
 use crate::retry::repeated;
-use crate::transfer::record::{Entry, Origin, Record, is_below, order};
+use crate::transfer::record::{Entry, is_below, order};
 use crate::transfer::side::Entries;
-use crate::transfer::spool::{Items, Spool};
+use crate::transfer::spool::Spool;
 
 pub(super) struct Snapshot {
     root: String,
@@ -143,66 +144,4 @@ impl Merge {
             }
         }
     }
-}
-
-/// The first byte of an entry in the spool.
-const NODE: u8 = 0;
-const EPHEMERAL: u8 = 1;
-const UNREADABLE: u8 = 2;
-
-pub(super) fn store(spool: &mut Spool, entry: &Entry) -> Result<(), Failure> {
-    spool.push(entry.path())?;
-    match entry {
-        Entry::Ephemeral(_) | Entry::Foreign(_) => spool.push([EPHEMERAL, 0, 0, 0]),
-        Entry::Unreadable(_, failure) => {
-            spool.push([UNREADABLE, failure.exit_code(), 0, 0])?;
-            spool.push(failure.cause().unwrap_or_default())
-        }
-        Entry::Node(record) => {
-            let is_open = matches!(&*record.acl, [only] if is_open(only));
-            let flags = [record.has_children, record.data.is_some(), is_open].map(u8::from);
-            spool.push([NODE, flags[0], flags[1], flags[2]])?;
-            spool.push(record.counter.to_le_bytes())?;
-            spool.push(record.bytes())?;
-            if is_open {
-                return Ok(());
-            }
-            spool.push((record.acl.len() as u64).to_le_bytes())?;
-            for Acl { scheme, id, permissions } in &record.acl {
-                spool.push(scheme)?;
-                spool.push(id)?;
-                spool.push(permissions.bits().to_le_bytes())?;
-            }
-            Ok(())
-        }
-    }
-}
-
-fn is_open(entry: &Acl) -> bool {
-    entry.scheme == "world" && entry.id == "anyone" && entry.permissions == Permissions::ALL
-}
-
-fn load(items: &mut Items, has_acls: bool) -> Result<Entry, Failure> {
-    let path = items.text()?;
-    let [has_children, has_data, is_open] = match items.array::<4>()? {
-        [NODE, flags @ ..] => flags.map(|flag| flag != 0),
-        [UNREADABLE, code, ..] => {
-            return Ok(Entry::Unreadable(path, Failure::Refused { code, why: items.text()? }));
-        }
-        _ => return Ok(Entry::Ephemeral(path)),
-    };
-    let mut record = Record { has_children, ..Record::new(path) };
-    record.counter = u32::from_le_bytes(items.array()?);
-    record.data = Some(items.bytes()?).filter(|_| has_data);
-    record.data_origin = Origin::Stated;
-    record.acl_origin = if has_acls { Origin::Stated } else { Origin::Unknown };
-    if !is_open {
-        record.acl.clear();
-        for _ in 0..u64::from_le_bytes(items.array()?) {
-            let (scheme, id) = (items.text()?, items.text()?);
-            let permissions = Permissions::from_bits(i32::from_le_bytes(items.array()?));
-            record.acl.push(Acl { scheme, id, permissions });
-        }
-    }
-    Ok(Entry::Node(record))
 }

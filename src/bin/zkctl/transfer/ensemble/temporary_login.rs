@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use zookeeper_blocking::digest_id;
 
 use crate::failure::Failure;
-use crate::text_file::state_directory;
+use crate::home::state_directory;
 
 /// The name of the `digest` user.
 pub(super) const USER: &str = "zkctl-restore";
@@ -26,6 +26,10 @@ impl PasswordFile {
     pub(super) fn of_target(path: &str) -> Self {
         let name = digest_id("restore", path).replace([':', '/'], "-");
         Self(state_directory().map(|directory| directory.join(name)))
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.0.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
     }
 
     /// Returns the password that an unfinished copy has left.

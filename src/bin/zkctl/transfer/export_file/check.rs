@@ -7,10 +7,11 @@ use zookeeper_blocking::path;
 use super::line::Line;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::line_source::Lines;
 use crate::output::counted;
 use crate::progress::Progress;
-use crate::text_file::Lines;
-use crate::transfer::doubts::Doubts;
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
+use crate::transfer::privacy::hides_data;
 use crate::transfer::record::{Record, is_below, order};
 use crate::transfer::side::Purpose;
 use crate::walk::MAX_DEPTH;
@@ -23,7 +24,12 @@ pub(super) struct FileFacts {
     pub(super) nodes: u64,
     pub(super) is_out_of_order: bool,
     pub(super) has_any_acl: bool,
-    pub(super) doubts: Doubts,
+    pub(super) in_doubt: NodesInDoubt,
+    /// Whether any ACL hides the data of its node.
+    has_private_node: bool,
+    /// Whether the topmost node begins an export with ACLs, and whether any export has none.
+    has_acls_at_root: bool,
+    has_export_without_acls: bool,
     /// Whether any export in the file says that it has ACLs. `None` if none of them has the field.
     has_acls: Option<bool>,
     /// How many first lines and last lines of exports the file has.
@@ -50,6 +56,11 @@ pub(super) struct NodeLine {
 impl FileFacts {
     pub(super) fn has_acls(&self) -> bool {
         self.has_acls != Some(false) || self.has_any_acl
+    }
+
+    /// Whether a line without `acl` below a private node may be meant as private or as open.
+    pub(super) fn may_have_unclear_acl(&self) -> bool {
+        self.has_private_node && (!self.has_acls_at_root || self.has_export_without_acls)
     }
 
     /// A file without marks cannot be checked.
@@ -91,10 +102,9 @@ impl FileFacts {
         self.nodes += 1;
         if let Some(has_acls) = line.has_acls {
             *self.has_acls.get_or_insert(false) |= has_acls;
+            self.has_export_without_acls |= !has_acls;
         }
-        line.in_doubt_paths.iter().for_each(|path| self.doubts.add(path));
-        let unnamed = line.in_doubt.unwrap_or(0).saturating_sub(line.in_doubt_paths.len() as u64);
-        self.doubts.count = self.doubts.count.saturating_add(unnamed);
+        self.in_doubt.add_stored(line.in_doubt.unwrap_or(0), &line.in_doubt_paths);
         if let Some(count) = line.count {
             self.last_lines += 1;
             self.counted = self.counted.saturating_add(count);
@@ -103,14 +113,15 @@ impl FileFacts {
     }
 }
 
-/// Returns the node of a line, or `None` for an empty line or a comment.
+/// Returns the node of a line, or `None` for an empty line or a comment. An export that has passed
+/// through a terminal also has the messages of zkctl, which count as comments.
 pub(super) fn parse(
     text: &str,
     purpose: Purpose,
     inspect: impl FnOnce(&Line<'_>),
 ) -> Result<Option<NodeLine>, String> {
     let text = text.trim();
-    if text.is_empty() || text.starts_with('#') || text.starts_with("//") {
+    if text.is_empty() || ["#", "//", "zkctl: "].iter().any(|start| text.starts_with(start)) {
         return Ok(None);
     }
     let line = Line::parse(text)?;
@@ -171,7 +182,8 @@ struct Checker {
 impl Checker {
     /// Returns whether the line is a node.
     fn take(&mut self, number: usize, text: &str, purpose: Purpose) -> Result<bool, String> {
-        let Some(NodeLine { record, .. }) = parse(text, purpose, |line| self.facts.add(line))?
+        let Some(NodeLine { record, has_acls, .. }) =
+            parse(text, purpose, |line| self.facts.add(line))?
         else {
             self.lines_without_node += 1;
             if self.lines_without_node > MAX_LINES_WITHOUT_NODE {
@@ -185,8 +197,10 @@ impl Checker {
         self.lines_without_node = 0;
         self.bytes = self.bytes.saturating_add(text.len() + NODE_BYTES);
         self.facts.has_any_acl |= record.stated_acl().is_some();
+        self.facts.has_private_node |= hides_data(&record.acl);
         if self.last.is_none() || order(&record.path, &self.facts.root).is_lt() {
             self.facts.root.clone_from(&record.path);
+            self.facts.has_acls_at_root = has_acls == Some(true);
         }
         match self.last.as_ref().map(|(first, last)| (first, order(last, &record.path))) {
             Some((first, Ordering::Equal)) => {

@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use zookeeper_blocking::Acl;
 
 use crate::acl::{AclList, check_acl};
-use crate::transfer::doubts::Doubts;
 use crate::transfer::exclude::{Exclude, MAX_EXCLUDES, Reach};
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::record::{NodeKind, Origin, Record, place};
 use crate::transfer::side::Purpose;
 
@@ -137,10 +137,10 @@ impl<'a> Line<'a> {
     }
 
     /// Marks the last line of an export that has all nodes.
-    pub(in crate::transfer) fn end(&mut self, count: u64, doubts: Doubts) {
+    pub(in crate::transfer) fn end(&mut self, count: u64, in_doubt: NodesInDoubt) {
         self.count = Some(count);
-        self.in_doubt = Some(doubts.count).filter(|count| *count > 0);
-        self.in_doubt_paths = doubts.paths;
+        self.in_doubt = Some(in_doubt.count).filter(|count| *count > 0);
+        self.in_doubt_paths = in_doubt.paths;
     }
 
     /// For an open node that would otherwise inherit its parent's ACL.

@@ -8,8 +8,10 @@ use zookeeper_blocking::Acl;
 use super::check::{FileFacts, NodeLine, check, parse};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::text_file::{Lines, expand};
-use crate::transfer::doubts::Doubts;
+use crate::home::expand;
+use crate::line_source::Lines;
+use crate::transfer::nodes_in_doubt::NodesInDoubt;
+use crate::transfer::privacy::hides_data;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, Origin, Record, is_below, order};
 use crate::transfer::side::{Completeness, Entries, Purpose, Scope, Side};
@@ -119,12 +121,20 @@ impl Side for ExportFile {
                 || (self.purpose == Purpose::Exact && self.facts.has_any_acl),
             exports: Vec::new(),
             inherited: Vec::new(),
+            checks_acls: self.has_invalid_acl(),
+            stated: Vec::new(),
             remaining: self.facts.nodes,
             last: None,
         };
-        Ok(Box::new(iter::from_fn(move || {
-            walk.next().transpose().map(|node| node.map(Entry::Node))
-        })))
+        Ok(Box::new(iter::from_fn(move || walk.next().transpose())))
+    }
+
+    fn has_invalid_acl(&self) -> bool {
+        self.purpose.checks_acls() && self.facts.may_have_unclear_acl()
+    }
+
+    fn has_open_root(&self) -> bool {
+        self.purpose.is_exact()
     }
 
     fn has_acls(&self) -> bool {
@@ -140,8 +150,8 @@ impl Side for ExportFile {
         }
     }
 
-    fn doubts(&self) -> Doubts {
-        self.facts.doubts.clone()
+    fn nodes_in_doubt(&self) -> NodesInDoubt {
+        self.facts.in_doubt.clone()
     }
 }
 
@@ -156,6 +166,10 @@ struct FileWalk {
     exports: Vec<(String, bool)>,
     /// The ancestors from a line with `inherit_acl` on, with their paths below the root.
     inherited: Vec<(String, Vec<Acl>)>,
+    /// Whether a line is refused if it is unclear whether its node is private.
+    checks_acls: bool,
+    /// The ancestors that have an ACL, each with the number of its line if it hides the data.
+    stated: Vec<(String, Option<usize>)>,
     /// How many more nodes the check has found.
     remaining: u64,
     /// The path of the last node, below the root.
@@ -163,14 +177,14 @@ struct FileWalk {
 }
 
 impl FileWalk {
-    fn next(&mut self) -> Result<Option<Record>, Failure> {
+    fn next(&mut self) -> Result<Option<Entry>, Failure> {
         if let Some(parent) = self.missing_parent() {
             self.last = Some(parent.clone());
             let mut record = Record { has_children: true, ..Record::new(parent) };
             self.inherit(&mut record, false, false);
-            return Ok(Some(record));
+            return Ok(Some(Entry::Node(record)));
         }
-        let Some((_, NodeLine { mut record, has_acls, inherit_acl })) =
+        let Some((number, NodeLine { mut record, has_acls, inherit_acl })) =
             self.lines.next().transpose()?
         else {
             return if self.remaining == 0 { Ok(None) } else { Err(self.changed()) };
@@ -195,7 +209,33 @@ impl FileWalk {
             record.acl_origin =
                 if has_inherited && !self.is_exact { Origin::Omitted } else { if_missing };
         }
-        Ok(Some(record))
+        if self.checks_acls {
+            let is_clear = has_inherited
+                || record.acl_origin == Origin::Stated
+                || if_missing == Origin::Stated;
+            if let Err(failure) = self.check_acl(number, &record, is_clear) {
+                return Ok(Some(Entry::Unreadable(record.path, failure)));
+            }
+        }
+        Ok(Some(Entry::Node(record)))
+    }
+
+    /// Refuses a line without an ACL below a private node. An export of 0.1.0 means an open node by
+    /// that, but a person means a private one, and the two files look the same.
+    fn check_acl(&mut self, number: usize, record: &Record, is_clear: bool) -> Result<(), Failure> {
+        while self.stated.last().is_some_and(|(above, _)| !is_below(&record.path, above)) {
+            self.stated.pop();
+        }
+        if is_clear {
+            let private_line = if hides_data(&record.acl) { Some(number) } else { None };
+            self.stated.push((record.path.clone(), private_line));
+        } else if let Some((_, Some(above))) = self.stated.last() {
+            return Err(Failure::usage(format!(
+                "{}: line {number}: this node has no acl, so everybody could read it, although it is below the protected node of line {above}; give this line an acl, or pass --exact if it is meant to be open",
+                self.name
+            )));
+        }
+        Ok(())
     }
 
     /// Gives a node without a stated ACL that of its parent, if a line above it says so. Returns

@@ -195,25 +195,13 @@ impl Contest {
         }
     }
 
-    /// Whether the documentation promises this caller its turn.
+    /// Whether this caller must get its turn. In a race, only the nearest callers must.
     fn is_promised_turn(self, rival: Rival, all: &[Caller], all_round_trips: Duration) -> bool {
-        // A call pauses for at most half its timeout, which can be too short for a far call.
-        let has_short_pauses = all.iter().any(|it| it.rival.call_timeout < DEFAULT_TIMEOUT);
-        let is_far = |rival: Rival| rival.delay >= millis(60);
-        let needs_whole_pause = match self.work {
-            Work::Take | Work::Put(_) => true,
-            Work::Update | Work::ModeledUpdate => {
-                all.iter().filter(|it| is_far(it.rival)).count() > 2
-            }
-            _ => false,
-        };
-        if is_far(rival) && has_short_pauses && needs_whole_pause {
-            return false;
-        }
-        // The pauses within the default timeout serve this many calls that are 150 ms away.
-        let far_calls = if self.work == Work::Take { 8 } else { 16 };
         let races = !matches!(self.work, Work::Lock | Work::Semaphore);
-        if races && rival.delay >= millis(20) && all_round_trips > far_calls * millis(150) {
+        let has_nearer_rival = all.iter().any(|it| it.rival.delay < rival.delay);
+        // Many far calls need more than the default timeout, even if they take turns.
+        let is_crowded = rival.delay >= millis(20) && all_round_trips > millis(1_200);
+        if races && (has_nearer_rival || is_crowded) {
             return false;
         }
         let is_patient = rival.call_timeout == DEFAULT_TIMEOUT && !rival.cancels;

@@ -206,7 +206,7 @@ fn observe(
                 TryRecv::Absent => Some(None),
                 TryRecv::Unchanged => None,
             }),
-            1 => observer.recv().ok(),
+            1 => observer.recv_timeout(secs(30)).ok(),
             _ => observer.recv_timeout(timeout(world)).ok(),
         };
         if change.is_some() {

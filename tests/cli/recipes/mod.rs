@@ -1,0 +1,12 @@
+//! The commands for coordination, in the families of `src/recipes`.
+
+mod barriers;
+mod discovery;
+mod election;
+mod formats;
+mod layouts;
+mod lock;
+mod membership;
+mod queue;
+mod refusals;
+mod value;

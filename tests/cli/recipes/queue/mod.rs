@@ -1,0 +1,4 @@
+//! `queue`.
+
+mod basics;
+mod items;

@@ -1,0 +1,141 @@
+//! Worker services with pools, dead letters and a counter, which are stopped, deployed again and
+//! killed. Some jobs always fail, and some crash their process.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::queue::HeldItem;
+use zookeeper_blocking::recipes::{Counter, LockingQueue};
+use zookeeper_blocking::{CancellationToken, Transaction};
+use zookeeper_sim::{Fault, Process, Sim};
+
+use super::{count, pace};
+use crate::world::{Shared, World, millis, secs};
+
+#[derive(Clone, Copy)]
+struct Fleet {
+    world: World,
+    max_deliveries: u32,
+    /// The longest time of one job.
+    pace: Duration,
+    /// The processes that have met a crashing job, and are not killed yet.
+    crashed: Shared<Vec<Process>>,
+}
+
+pub fn run(sim: Sim) {
+    let world = World::new(sim);
+    let (duration, pace) = pace(sim);
+    let max_deliveries = sim.random(1..=5) as u32;
+    let fleet = Fleet { world, max_deliveries, pace: pace / 4, crashed: Shared::default() };
+    let kinds = ["good", "good", "good", "good", "good", "flaky", "flaky", "bad"];
+    let names = (0..sim.random(5..=25)).map(|number| format!("{}-{number}", sim.choose(&kinds)));
+    let mut jobs = BTreeSet::from_iter(names);
+    if sim.chance(0.3) {
+        jobs.insert("crash".to_owned());
+    }
+    // Release 3.4 closes the connection at the first request that it does not know.
+    let producer = world.zk.client().unwrap();
+    for path in ["/app/done", "/app/jobs/entries"] {
+        while producer.ensure_path(path).is_err() {}
+    }
+    LockingQueue::new(&producer, "/app/jobs").unwrap().put_many(jobs.iter().cloned()).unwrap();
+
+    world.processes(sim.random(2..=3), move |_| {
+        loop {
+            fleet.serve();
+        }
+    });
+    thread::spawn(move || fleet.restart_crashed());
+    world.chaos(duration, Fault::USUAL, "/app", &[]);
+    sim.eventually("each job ends", secs(900), || {
+        let left = [count(world, "/app/jobs/entries"), count(world, "/app/jobs/taken")];
+        if left == [0, 0] { Ok(()) } else { Err(format!("{left:?} items and holds")) }
+    });
+    fleet.judge(&jobs);
+}
+
+impl Fleet {
+    /// Runs one deployment of the service. After the healing, it is not stopped any more.
+    fn serve(self) {
+        let world = self.world;
+        let stop = CancellationToken::new();
+        let zk = world.client().with_cancellation(&stop);
+        let counter = Counter::new(&zk, "/app/count").unwrap();
+        let token = stop.clone();
+        let handler = move |item: &HeldItem| self.handle(item, &token, &counter);
+        let pool = LockingQueue::new(&zk, "/app/jobs")
+            .unwrap()
+            .consumer_pool(world.choose(&[1, 2, 4]), handler)
+            .dead_letter_queue(&LockingQueue::new(&zk, "/app/dead").unwrap(), self.max_deliveries)
+            .start()
+            .unwrap();
+        thread::sleep(world.duration(self.pace / 4..=self.pace * 8));
+        while world.is_healed() {
+            thread::sleep(secs(3_600));
+        }
+        if world.chance(0.7) {
+            stop.cancel();
+        }
+        // Both can fail in an outage.
+        let _ = pool.close();
+        let _ = zk.close();
+    }
+
+    /// Returns `Ok` when it breaks off, as the first handler that comes to mind does.
+    fn handle(
+        self,
+        item: &HeldItem,
+        stop: &CancellationToken,
+        counter: &Counter,
+    ) -> Result<(), &'static str> {
+        let world = self.world;
+        let job = String::from_utf8_lossy(item.data());
+        if job == "crash" {
+            self.crashed.lock().extend(world.current_process());
+            thread::sleep(secs(3_600));
+        }
+        let time = world.duration(Duration::ZERO..=self.pace);
+        let breaks_off =
+            if world.chance(0.5) { item.wait_stop(time) } else { stop.wait_cancelled(time) };
+        world.sometimes("a handler breaks off", breaks_off);
+        if breaks_off {
+            return Ok(());
+        }
+        if job.starts_with("bad") || job.starts_with("flaky") && world.chance(0.5) {
+            return Err("the job has failed");
+        }
+        item.add_to_consume(Transaction::new().create(format!("/app/done/{job}"), ""));
+        item.add_to_counter(counter, 1).unwrap();
+        Ok(())
+    }
+
+    fn restart_crashed(self) {
+        loop {
+            thread::sleep(millis(100));
+            let crashed = std::mem::take(&mut *self.crashed.lock());
+            crashed.into_iter().for_each(Process::restart);
+        }
+    }
+
+    fn judge(self, jobs: &BTreeSet<String>) {
+        let World { sim, zk, .. } = self.world;
+        let text = |path: &str| {
+            String::from_utf8(zk.node(path).and_then(|node| node.data).unwrap_or_default()).unwrap()
+        };
+        let done = zk.children("/app/done").unwrap();
+        let dead = zk.children("/app/dead/entries").unwrap_or_default();
+        let dead = dead.iter().map(|name| text(&format!("/app/dead/entries/{name}")));
+        let mut ended = Vec::from_iter(done.iter().cloned().chain(dead));
+        ended.sort();
+        sim.sometimes("a crashing job becomes a dead letter", jobs.contains("crash"));
+        ensure!(
+            sim,
+            "each job ends once, as done or as a dead letter",
+            ended.iter().eq(jobs),
+            "of {jobs:?}, these have ended: {ended:?}"
+        );
+        let count = text("/app/count").parse().unwrap_or(0);
+        ensure!(sim, "the count is exact", count == done.len(), "{count} for {done:?}");
+    }
+}

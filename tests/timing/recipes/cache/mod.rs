@@ -1,0 +1,6 @@
+//! Caches.
+
+mod large_replies;
+mod subscriptions;
+
+use super::env;

@@ -1,0 +1,6 @@
+//! Elections and leader latches.
+
+mod elections;
+mod step_downs;
+
+use super::env;

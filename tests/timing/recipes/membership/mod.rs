@@ -1,0 +1,7 @@
+//! Kept nodes, parties and partitioners.
+
+mod kept_nodes;
+mod members;
+mod repeated_keeps;
+
+use super::env;

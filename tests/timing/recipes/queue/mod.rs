@@ -1,0 +1,11 @@
+//! Queues and their consumers.
+
+mod basics;
+mod dead_letters;
+mod interrupted_handlers;
+mod items_in_doubt;
+mod pools;
+mod returning_items;
+mod stale_names;
+
+use super::env;

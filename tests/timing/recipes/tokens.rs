@@ -1,0 +1,341 @@
+//! What a cancelled token ends, how soon, and what it leaves alone.
+
+use std::ops::ControlFlow;
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::Duration;
+
+use zookeeper_blocking::recipes::election::CloseMode;
+use zookeeper_blocking::recipes::membership::PartitionState;
+use zookeeper_blocking::recipes::value::from_text;
+use zookeeper_blocking::recipes::{
+    Barrier, Cache, Configuration, Counter, DataWatch, DoubleBarrier, Election, Lease, Lock,
+    LockingQueue, MultiLock, Partitioner, Party, PersistentNode, Queue, Semaphore,
+};
+use zookeeper_blocking::testing::Direction;
+use zookeeper_blocking::{
+    Applied, CancellationToken, Client, CreateMode, RecipeError, Result, Version,
+};
+
+use super::env::{
+    HOUR, TestEnv, at_its_deadline, await_children, children, items, lock, ms, patience, promptly,
+};
+use crate::in_virtual_time;
+use crate::support::wait::eventually;
+
+type Call = fn(&Client) -> Result<()>;
+
+fn with_token(client: &Client) -> (CancellationToken, Client) {
+    let token = CancellationToken::new();
+    let client = client.with_cancellation(&token).with_timeout(HOUR);
+    (token, client)
+}
+
+/// Checks that the cancel ends the running `calls` at once, and the same calls if they begin later.
+#[track_caller]
+fn assert_ended(token: &CancellationToken, client: &Client, calls: &[Call]) {
+    let start = || {
+        Vec::from_iter(calls.iter().map(|&call| {
+            let client = client.clone();
+            thread::spawn(move || call(&client))
+        }))
+    };
+    let running = start();
+    thread::sleep(ms(5_000));
+    assert_eq!(running.iter().position(|call| call.is_finished()), None);
+    promptly("the end of the calls", || {
+        token.cancel();
+        for (index, call) in running.into_iter().chain(start()).enumerate() {
+            let error = call.join().expect("no panic").expect_err("cancelled");
+            assert_eq!(error.recipe(), Some(&RecipeError::Cancelled), "call {index}: {error}");
+        }
+    });
+}
+
+#[test]
+fn running_and_later_waits_end_and_leave_no_node() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let other = env.client();
+        let _lock = Lock::new(&other, "/lock").unwrap().acquire().unwrap();
+        let _permit = Semaphore::new(&other, "/permits", 1).unwrap().acquire().unwrap();
+        let _lead = Election::new(&other, "/leader").unwrap().campaign().unwrap();
+        let _name = PersistentNode::new(&other, "/name").unwrap().keep().unwrap();
+        let _lease = Lease::new(&other, "/lease", HOUR).unwrap().identifier("a").acquire().unwrap();
+        Barrier::new(&other, "/barrier").unwrap().create().unwrap();
+        Queue::new(&other, "/full").unwrap().put("1").unwrap();
+        let (token, client) = with_token(&env.client());
+        let waits: [Call; 15] = [
+            |zk| Lock::new(zk, "/lock")?.acquire().map(drop),
+            |zk| MultiLock::new().lock(Lock::new(zk, "/lock")?).acquire().map(drop),
+            |zk| Lock::new(zk, "/own")?.acquire()?.revocation()?.wait_requested(HOUR).map(drop),
+            |zk| Semaphore::new(zk, "/permits", 1)?.acquire().map(drop),
+            |zk| Lease::new(zk, "/lease", HOUR)?.identifier("b").acquire().map(drop),
+            |zk| Election::new(zk, "/leader")?.campaign().map(drop),
+            |zk| {
+                Election::new(zk, "/terms")?.run_again(|leadership| {
+                    leadership.wait_stop(HOUR);
+                    ControlFlow::Continue(())
+                })
+            },
+            |zk| PersistentNode::new(zk, "/name")?.keep().map(drop),
+            |zk| Barrier::new(zk, "/barrier")?.wait(),
+            |zk| DoubleBarrier::new(zk, "/double", 2)?.enter().map(drop),
+            |zk| LockingQueue::new(zk, "/jobs")?.get().map(drop),
+            |zk| Queue::new(zk, "/empty")?.take().map(drop),
+            |zk| Queue::new(zk, "/full")?.max_items(1).put("2").map(drop),
+            |zk| DataWatch::new(zk, "/data").and_then(|it| it.recv().and(it.recv())).map(drop),
+            |zk| {
+                Partitioner::new(zk, "/shards", "a", 0..2)?
+                    .settle(HOUR)
+                    .start()?
+                    .acquire()
+                    .map(drop)
+            },
+        ];
+        assert_ended(&token, &client, &waits);
+        thread::sleep(patience());
+        let own = env.zk.sessions().into_iter().find(|it| it.id == client.session_id());
+        assert_eq!(own.expect("alive").ephemerals.len(), 0);
+    });
+}
+
+#[test]
+fn waits_fail_although_they_could_succeed_and_steps_work() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        network.delay(Direction::ToClient, ms(300));
+        let (token, zk) = with_token(&network.client().expect("serves"));
+        token.cancel();
+        let jobs = LockingQueue::new(&zk, "/jobs").unwrap();
+        let lock = Lock::new(&zk, "/lock").unwrap();
+        jobs.put("1").expect("a step");
+        jobs.clone().max_items(5).try_put("2").expect("a step").expect("room");
+        for error in [jobs.get().unwrap_err(), lock.acquire().unwrap_err()] {
+            assert_eq!(error.recipe(), Some(&RecipeError::Cancelled));
+        }
+        jobs.try_get().expect("a step").expect("free").consume().expect("held");
+        lock.try_acquire().expect("a step").expect("free").release().expect("held");
+        let lease = Lease::new(&zk, "/lease", HOUR).unwrap().try_acquire().expect("a step");
+        lease.expect("free").release().expect("held");
+        Counter::<i64>::new(&zk, "/count").unwrap().add(1).expect("a step");
+        zk.transaction().set_data("/count", "2", Version::Any).commit().expect("a step");
+        assert_eq!(zk.get_data("/count").expect("a step").0, b"2");
+        assert_eq!(items(&env, "/jobs"), ["2"]);
+    });
+}
+
+#[test]
+fn steps_end_in_an_outage() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (token, zk) = with_token(&env.client());
+        let consumer = LockingQueue::new(&zk, "/jobs").unwrap().consumer(|_| Err("no")).start();
+        env.zk.members().iter().for_each(|member| member.stop().expect("runs"));
+        eventually("the outage", patience(), || !zk.state().is_connected());
+        let steps: [Call; 5] = [
+            |zk| zk.get_data("/a").map(drop),
+            |zk| zk.transaction().create("/a", "").commit().map(drop),
+            |zk| zk.ensure_path("/a/b"),
+            |zk| Counter::<i64>::new(zk, "/a")?.add(1).map(drop),
+            |zk| Queue::new(zk, "/a")?.put("1").map(drop),
+        ];
+        assert_ended(&token, &zk, &steps);
+        let error = zk.set_data("/a", "", Version::Any).unwrap_err();
+        assert_eq!(error.applied(), Applied::No);
+        assert_eq!(&*error.at().expect("a call").path, "/a");
+        promptly("the close", || consumer.expect("a thread").close()).expect("ended");
+    });
+}
+
+#[test]
+fn write_that_is_cut_off_after_the_cancel_may_have_been_applied() {
+    let writes: [Call; 2] = [
+        |zk| zk.set_data("/count", "1", Version::Any).map(drop),
+        |zk| Queue::new(zk, "/queue")?.put("1").map(drop),
+    ];
+    for write in writes {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let network = env.zk.proxy().expect("a port");
+            let (token, zk) = with_token(&network.client().expect("serves"));
+            ["/count", "/queue"].iter().for_each(|path| zk.ensure_path(path).expect("created"));
+            network.hold(Direction::ToClient);
+            let writer = zk.clone();
+            let call = thread::spawn(move || write(&writer));
+            token.cancel();
+            thread::sleep(ms(2_000));
+            assert!(!call.is_finished(), "the client is still connected");
+            let error = promptly("the end of the write", || {
+                network.cut();
+                call.join().expect("no panic").unwrap_err()
+            });
+            assert_eq!(error.applied(), Applied::Unknown, "{error}");
+            // The drop of the last handle waits for a server, so it is not part of the write.
+            drop(zk);
+        });
+    }
+}
+
+#[test]
+fn token_that_is_not_cancelled_changes_no_timeout() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        let plain = Client::builder(&network.connect_string()).session_timeout(HOUR);
+        let plain = plain.connect().expect("serves");
+        network.partition();
+        let [with, without] = [with_token(&plain).1, plain.clone()].map(|zk| {
+            let read = at_its_deadline("a read", |limit| zk.with_timeout(limit).get_data("/a"));
+            let write = at_its_deadline("a write", |limit| {
+                zk.with_timeout(limit).delete("/a", Version::Any)
+            });
+            [read.to_string(), write.to_string()]
+        });
+        assert_eq!(with, without);
+        assert_eq!(plain.stats().timeouts, 4);
+    });
+}
+
+#[test]
+fn consume_and_release_outlast_a_short_outage() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        let (token, zk) = with_token(&network.client().expect("serves"));
+        let jobs = LockingQueue::new(&zk, "/jobs").unwrap();
+        jobs.put("1").expect("put");
+        let item = jobs.get().expect("free");
+        let guard = Lock::new(&zk, "/lock").unwrap().acquire().expect("free");
+        token.cancel();
+        network.partition();
+        network.cut();
+        eventually("the outage", patience(), || !zk.state().is_connected());
+        let ends = [thread::spawn(move || item.consume()), thread::spawn(move || guard.release())];
+        thread::sleep(ms(2_000));
+        network.heal();
+        ends.into_iter().for_each(|end| end.join().expect("no panic").expect("confirmed"));
+        assert!(items(&env, "/jobs").is_empty() && env.nodes().is_empty());
+    });
+}
+
+#[test]
+fn holders_are_woken_and_keep_what_they_hold() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (outer_token, outer) = with_token(&env.client());
+        let (token, zk) = with_token(&outer);
+        zk.create("/setting", "1", CreateMode::Persistent).expect("created");
+        let guard = Lock::new(&zk, "/lock").unwrap().acquire().expect("free");
+        let member = Party::new(&zk, "/party").unwrap().join().expect("joined");
+        let shards = Partitioner::new(&zk, "/shards", "a", 0..0).unwrap().settle(Duration::ZERO);
+        let shards = shards.join().expect("joined");
+        let share = shards.acquire().expect("empty");
+        let setting = Configuration::<u32>::open(&zk, "/setting", from_text).expect("read");
+        let cache = Cache::open(&zk, "/party").expect("read");
+        thread::scope(|scope| {
+            let waits = [
+                scope.spawn(|| guard.wait_stop(HOUR)),
+                scope.spawn(|| setting.wait_change(&setting.get(), HOUR).is_none()),
+                scope.spawn(|| {
+                    share.wait_change(&PartitionState::Acquired, HOUR)
+                        == Some(PartitionState::Release)
+                }),
+            ];
+            thread::sleep(ms(5_000));
+            assert!(!waits.iter().any(|wait| wait.is_finished()));
+            promptly("the end of the waits", || {
+                token.cancel();
+                assert_eq!(waits.map(|wait| wait.join().expect("no panic")), [true; 3]);
+            });
+        });
+        assert!(guard.is_held() && share.is_held());
+        let other = Lock::new(&outer, "/other").unwrap().acquire().expect("another handle");
+        assert!(!other.should_stop());
+
+        // The work in the background even outlasts an expiry.
+        env.zk.expire(zk.session_id()).expect("the session lives");
+        env.client().set_data("/setting", "2", Version::Any).expect("there");
+        env.client().ensure_path("/party/new").expect("created");
+        thread::sleep(patience());
+        assert_eq!(*setting.get(), 2);
+        assert_eq!(children(&env, "/party").len(), 2);
+        assert_eq!(cache.len(), 3);
+        member.leave().expect("left");
+
+        let (_, inner) = with_token(&outer);
+        outer_token.cancel();
+        let error = Lock::new(&inner, "/third").unwrap().acquire().unwrap_err();
+        assert_eq!(error.recipe(), Some(&RecipeError::Cancelled));
+    });
+}
+
+#[test]
+fn leader_leads_until_its_close_and_a_standby_withdraws() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (token, zk) = with_token(&env.client());
+        let election = Election::new(&zk, "/leader").unwrap();
+        let (report, reports) = channel();
+        let leader = election.latch(move |leadership| {
+            report.send(leadership.map(|it| it.wait_stop(HOUR))).expect("the test reads");
+        });
+        let leader = leader.expect("a thread");
+        leader.wait_elected(patience()).expect("alone");
+        let standby = election.latch(|_| {}).expect("a thread");
+        await_children(&env, "/leader", 2);
+        token.cancel();
+        assert_eq!(promptly("the stop", || reports.recv()), Ok(Some(true)));
+        thread::sleep(patience());
+        assert_eq!(children(&env, "/leader").len(), 1);
+        assert!(leader.has_leadership());
+        standby.close(CloseMode::NotifyLeader).expect("closed");
+        leader.close(CloseMode::NotifyLeader).expect("closed");
+        assert_eq!(reports.recv(), Ok(None));
+        assert!(children(&env, "/leader").is_empty());
+    });
+}
+
+#[test]
+fn pools_begin_no_item_after_the_cancel() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (token, zk) = with_token(&env.client());
+        let (begin, begun) = channel();
+        let pools = [1, 2, 3].map(|number| {
+            let jobs = LockingQueue::new(&zk, &format!("/jobs-{number}")).unwrap();
+            jobs.put_many(["job"; 5]).expect("put");
+            let begin = begin.clone();
+            let pool = jobs.consumer_pool(2, move |_| {
+                begin.send(()).map(|()| thread::sleep(ms(8_000) * (4 - number)))
+            });
+            pool.start().expect("threads")
+        });
+        assert!(begun.iter().nth(5).is_some());
+        token.cancel();
+        for pool in pools {
+            let path = pool.path().to_owned();
+            pool.close().expect("ended");
+            assert_eq!(items(&env, &path).len(), 3);
+        }
+        assert!(begun.try_recv().is_err());
+    });
+}
+
+#[test]
+fn detach_waits_until_a_cancelled_wait_has_removed_its_node() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let _held = env.lock().acquire().expect("free");
+        let (token, zk) = with_token(&env.client());
+        let lock = lock(&zk);
+        let waiter = thread::spawn(move || lock.acquire().map(drop));
+        env.await_nodes(2);
+        thread::sleep(ms(2_000));
+        token.cancel();
+        zk.detach().expect("detached");
+        assert_eq!(env.nodes().len(), 1);
+        assert!(waiter.join().expect("no panic").is_err());
+    });
+}

@@ -1,0 +1,8 @@
+//! Values, counters and configurations.
+
+mod basics;
+mod configurations;
+mod defaults;
+mod stored_numbers;
+
+use super::env;
