@@ -15,8 +15,7 @@ use zookeeper_blocking::{Client, Error, Result, SessionCredentials, Version};
 fn expire(servers: &str, session: SessionCredentials) -> Result<()> {
     let start = Instant::now();
     loop {
-        let attached = Client::builder(servers).attach(session.clone()).connect();
-        match attached.and_then(|client| client.close()) {
+        match Client::builder(servers).attach(session.clone()).connect().and_then(|c| c.close()) {
             // The holder reconnected before the session was closed, so try again.
             Err(error) if error.is_connection() && start.elapsed().as_secs() < 30 => {}
             Ok(()) | Err(Error::SessionExpired { .. }) => return Ok(()),
@@ -41,10 +40,8 @@ fn main() -> Result<()> {
 
     let second = Lock::new(&other, "/lock/door")?.identifier("second");
     println!("second: could acquire it at once: {}", second.try_acquire()?.is_some());
-    let waiting = thread::spawn({
-        let second = second.clone();
-        move || second.acquire_timeout(Duration::from_secs(20))
-    });
+    let waiter = second.clone();
+    let waiting = thread::spawn(move || waiter.acquire_timeout(Duration::from_secs(20)));
     while second.contenders()?.len() < 2 && !waiting.is_finished() {
         thread::sleep(Duration::from_millis(10));
     }
@@ -54,13 +51,16 @@ fn main() -> Result<()> {
 
     expire(&servers, session)?;
     // This also returns if no server can be reached: the lock then counts as lost in time.
-    let loss = guard.wait_lost(Duration::from_secs(20)).expect("an expiry is a loss");
-    println!("first: lost the lock ({loss}); held: {}", guard.is_held());
+    guard.wait_lost(Duration::from_secs(20)).expect("an expiry is a loss");
+    println!("first: lost the lock; held: {}", guard.is_held());
+    // A holder that has reconnected during the close sees its node deleted before the session ends.
+    let loss = guard.session().wait_lost(Duration::from_secs(20)).expect("it was closed");
+    println!("first: {loss}");
 
     let next = waiting.join().expect("no panic")?;
     println!("second: acquired the lock; its fence is larger: {}", next.fence() > guard.fence());
     let write = guard.transaction().set_data("/lock/state", "too late", Version::Any).commit();
-    println!("first: next write refused: {}", matches!(write, Err(Error::SessionExpired { .. })));
+    println!("first: next write refused: {}", write.is_err_and(|error| error.is_lost()));
     println!("state: {:?}", String::from_utf8_lossy(&other.get_data("/lock/state")?.0));
     // Another store must get the fencing token with each write, and must reject smaller tokens.
     next.release()?;
@@ -73,7 +73,8 @@ fn main() -> Result<()> {
 // second: could acquire it at once: false
 // in the queue: first
 // in the queue: second
-// first: lost the lock (the session expired); held: false
+// first: lost the lock; held: false
+// first: the session expired
 // second: acquired the lock; its fence is larger: true
 // first: next write refused: true
 // state: "by the first"
