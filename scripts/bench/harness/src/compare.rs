@@ -253,7 +253,7 @@ impl Bench {
     /// Measures one client, and records its figures or its failure. Returns false after a failure.
     fn attempt(&mut self, cell: &Cell, peer: &Peer, round: usize) -> Result<bool> {
         let line = match cell.rate_for(peer.name) {
-            Some(work) => self.rate(&work, peer, self.options.seconds),
+            Some(work) => self.rate(&work, peer, cell.length_factor() * self.options.seconds),
             None => self.once(cell, peer),
         };
         let error = match line.and_then(|line| record::parse_figures(&line)) {

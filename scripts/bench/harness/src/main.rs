@@ -24,6 +24,8 @@ zk-bench client PEER HOST:PORT WORK N LENGTH SIZE
 
 PEER    raw | ours | ours-batch
 WORK    sync-get | sync-exists | sync-set | sync-list: N threads, each waits for its answer
+        sync-first | sync-new: as sync-get, of nodes that the client has not read, or without a warm-up
+        sync-batch: N threads, each reads 128 nodes at once and then writes one
         sync-names: as sync-list, but the names stay in one buffer
         pipe-get | pipe-set | pipe-create: one thread, N requests in flight
         watch: N watches, set again when they fire (null server)

@@ -1,6 +1,7 @@
 //! One measurement of this process: calls, time, CPU time, context switches and the durations of
 //! calls.
 
+use std::sync::Barrier;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -112,11 +113,25 @@ pub fn measure_after(
 ) -> Result<String> {
     let meter = &Meter::new(threads);
     let work = &work;
+    // No worker begins until all threads exist, or the first would warm a client up meanwhile.
+    let start = &Barrier::new(threads + 1);
     thread::scope(|scope| {
-        let workers: Vec<_> =
-            (0..threads).map(|i| scope.spawn(move || work(meter.tally(i)))).collect();
-        thread::sleep(warm_up);
-        let before = meter.begin()?;
+        let spawn = |i| {
+            scope.spawn(move || {
+                start.wait();
+                work(meter.tally(i))
+            })
+        };
+        let workers: Vec<_> = (0..threads).map(spawn).collect();
+        let before = if warm_up.is_zero() {
+            let before = meter.begin();
+            start.wait();
+            before?
+        } else {
+            start.wait();
+            thread::sleep(warm_up);
+            meter.begin()?
+        };
         thread::sleep(length);
         let after = meter.end()?;
         for worker in workers {

@@ -1,8 +1,13 @@
 //! The nodes that the repeated gets read. Each get chooses one at random, because this crate's
 //! client sends equal reads only once. The drivers in C, Java and Python use the same paths.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 /// The parent of all of them.
 pub const PARENT: &str = "/zk-read";
+
+/// The reads before each write of the work `sync-batch`.
+pub const BATCH_LEN: usize = 128;
 
 /// The paths of the nodes that have data of one size.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +33,13 @@ impl Nodes {
 
     pub fn random(self) -> &'static str {
         self.path(fastrand::usize(..self.count))
+    }
+
+    /// Returns the next [`BATCH_LEN`] nodes, so that the threads of a process read different nodes.
+    pub fn next_batch(self) -> impl Iterator<Item = &'static str> {
+        static READ_COUNT: AtomicUsize = AtomicUsize::new(0);
+        let first = READ_COUNT.fetch_add(BATCH_LEN, Ordering::Relaxed);
+        (first..first + BATCH_LEN).map(move |i| self.path(i % self.count))
     }
 
     fn path(self, i: usize) -> &'static str {

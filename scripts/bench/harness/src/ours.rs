@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::op::{self, Operation};
 use zookeeper_blocking::{Client, CreateMode, EventKind, Tls, Version};
 
-use crate::measure::{Tally, measure};
+use crate::measure::{Tally, measure, measure_after};
 use crate::nodes::Nodes;
 use crate::wire::{CREATED, list_node, node, watched_node};
 use crate::{Job, NoSuchCall, Result, cue};
@@ -73,6 +73,20 @@ fn rate(job: &Job, zk: &Client, batch: bool) -> Result<Option<String>> {
             sync(job, || same(zk.get_data(nodes.random())?.0.len(), job.size))
         }
         "sync-first" => first_reads(job),
+        "sync-new" => {
+            let nodes = Nodes::new(job.size);
+            let read = || same(zk.get_data(nodes.random())?.0.len(), job.size);
+            measure_after(Duration::ZERO, job.n, job.length, |tally| repeat(tally, read))
+        }
+        "sync-batch" => {
+            let nodes = known_nodes(job, zk)?;
+            sync(job, || {
+                for read in zk.get_many(nodes.next_batch())? {
+                    same(read?.0.len(), job.size)?;
+                }
+                Ok(zk.set_data(&path, data, Version::Any).map(drop)?)
+            })
+        }
         "sync-exists" => {
             let nodes = Nodes::new(job.size);
             sync(job, || {
@@ -141,15 +155,17 @@ fn same(got: usize, wanted: usize) -> Result<()> {
 
 /// Each thread waits for its reply before the next call.
 fn sync(job: &Job, call: impl Fn() -> Result<()> + Sync) -> Result<String> {
-    measure(job.n, job.length, |tally| {
-        loop {
-            let start = Instant::now();
-            call()?;
-            if !tally.took(start) {
-                return Ok(());
-            }
+    measure(job.n, job.length, |tally| repeat(tally, &call))
+}
+
+fn repeat(tally: Tally<'_>, call: impl Fn() -> Result<()>) -> Result<()> {
+    loop {
+        let start = Instant::now();
+        call()?;
+        if !tally.took(start) {
+            return Ok(());
         }
-    })
+    }
 }
 
 /// One thread keeps `n` requests in flight.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use zk_bench::nodes::BATCH_LEN;
 use zk_bench::ours::families::{self, Family};
 
 /// One kind of work against one server.
@@ -32,10 +33,11 @@ pub const DEBIAN: &str = "debian";
 /// Proxies that delay the replies.
 const NEAR: &str = "1ms";
 const FAR: &str = "10ms";
+const REMOTE: &str = "50ms";
 const FAR_DEBIAN: &str = "10ms-debian";
 /// The names of these proxies, the servers behind them, and their delays in milliseconds.
-pub const DISTANCES: [(&str, &str, u64); 3] =
-    [(NEAR, REAL, 1), (FAR, REAL, 10), (FAR_DEBIAN, DEBIAN, 10)];
+pub const DISTANCES: [(&str, &str, u64); 4] =
+    [(NEAR, REAL, 1), (FAR, REAL, 10), (REMOTE, REAL, 50), (FAR_DEBIAN, DEBIAN, 10)];
 /// Plain connections and TLS connections to one server.
 pub const PLAIN: &str = "tls-off";
 pub const TLS: &str = "tls-on";
@@ -48,12 +50,15 @@ pub const CHILDREN: usize = 10_000;
 const READ: Cell = cell(REAL, "sync-get", 1, 100);
 const SHARED_READ: Cell = cell(REAL, "sync-get", 64, 100);
 const FIRST_READ: Cell = cell(REAL, "sync-first", 64, 100);
+const NEW_CLIENT_READ: Cell = cell(REAL, "sync-new", 64, 100);
+const MIXED: Cell = cell(REMOTE, "sync-batch", 64, 100);
 const BULK_READ: Cell = cell(NEAR, "get-many", 5_000, 100);
 const PIPELINED_READ: Cell = cell(REAL, "pipe-get", 1000, 100);
 const WRITE: Cell = cell(REAL, "sync-set", 1, 100);
 const SHARED_WRITE: Cell = cell(REAL, "sync-set", 64, 100);
 const LOCK: Cell = cell(REAL, "lock-sessions", 8, 0);
 const SHARED_LOCK: Cell = cell(REAL, "lock", 64, 0);
+const HOLD: Cell = cell(REAL, "hold", 16, 2_000);
 const NEAR_READ: Cell = Cell { server: NEAR, ..SHARED_READ };
 pub const FAR_LOCK: Cell = Cell { server: FAR, ..LOCK };
 const FAR_DEBIAN_LOCK: Cell = Cell { server: FAR_DEBIAN, ..LOCK };
@@ -61,9 +66,11 @@ const POOL: Cell = cell(FAR, "pool-300", 32, 1_000);
 const LARGE_POOL: Cell = cell(FAR, "pool-1000", 100, 1_000);
 
 /// The first table of RESULTS.md.
-pub const MAIN: [Cell; 12] = [
+pub const MAIN: [Cell; 14] = [
     READ,
     FIRST_READ,
+    NEW_CLIENT_READ,
+    Cell { n: 500, ..NEW_CLIENT_READ },
     SHARED_READ,
     PIPELINED_READ,
     WRITE,
@@ -73,11 +80,11 @@ pub const MAIN: [Cell; 12] = [
     cell(REAL, "add", 1, 0),
     cell(REAL, "add", 64, 0),
     cell(REAL, "take", 1, 20_000),
-    cell(REAL, "hold", 16, 2_000),
+    HOLD,
 ];
 
 /// The table of the slower servers.
-pub const SLOWER: [Cell; 18] = [
+pub const SLOWER: [Cell; 22] = [
     Cell { server: FSYNC, ..SHARED_WRITE },
     Cell { server: FSYNC, ..LOCK },
     Cell { server: FSYNC, ..POOL },
@@ -90,12 +97,16 @@ pub const SLOWER: [Cell; 18] = [
     Cell { server: NEAR, ..POOL },
     Cell { server: NEAR, ..LARGE_POOL },
     Cell { server: FAR, ..BULK_READ },
+    Cell { server: FAR, work: "walk", ..BULK_READ },
+    Cell { server: FAR, work: "cache", ..BULK_READ },
     Cell { server: FAR, ..SHARED_READ },
     Cell { server: FAR, ..PIPELINED_READ },
     FAR_LOCK,
     FAR_DEBIAN_LOCK,
+    Cell { server: FAR, ..HOLD },
     POOL,
     LARGE_POOL,
+    MIXED,
 ];
 
 /// A cache whose nodes do not change. It stays open during all rounds of the other rows.
@@ -126,6 +137,8 @@ pub fn all() -> Vec<Cell> {
     let all = [NULL, REAL, FSYNC, NEAR, FAR];
     add(&all, "sync-get", &[(1, 100), (8, 100), (64, 100), (500, 100), (1, 4096), (1, big)]);
     add(&[REAL, NEAR, FAR], "sync-first", &[(64, 100)]);
+    add(&[REAL, NEAR], NEW_CLIENT_READ.work, &[(64, 100), (500, 100)]);
+    add(&[REAL, FAR, REMOTE], MIXED.work, &[(MIXED.n, MIXED.size)]);
     add(&[REAL, NEAR], "sync-exists", &[(64, 100)]);
     add(&all, "sync-set", &[(1, 100), (8, 100), (64, 100), (1, 4096)]);
     add(&[NULL, REAL], "sync-list", &[(1, CHILDREN)]);
@@ -159,7 +172,7 @@ pub fn all() -> Vec<Cell> {
     }
     for work in ["get-many", "walk", "cache"] {
         add(&[FAR], work, &[(200_000, 100)]);
-        add(&[NEAR, FAR], work, &[(BULK_READ.n, 100)]);
+        add(&[REAL, NEAR, FAR], work, &[(BULK_READ.n, 100)]);
     }
     for work in KEPT {
         add(&[REAL], work, &[(1000, 0)]);
@@ -205,6 +218,11 @@ impl Cell {
         ]
     }
 
+    /// Returns how many times as long as usual a round of this row is.
+    pub fn length_factor(&self) -> f64 {
+        if matches!(self.work, "sync-new" | "sync-batch") { 4.0 } else { 1.0 }
+    }
+
     /// Whether the work is repeated for a given time.
     pub fn is_rate(&self) -> bool {
         let is_call = self.work.starts_with("sync-") || self.work.starts_with("pipe-");
@@ -225,7 +243,7 @@ impl Cell {
     pub fn rate_for(&self, peer: &str) -> Option<Self> {
         let work = match self.work {
             // Only this crate's client remembers what it has read.
-            "sync-first" if peer != "ours" => {
+            "sync-first" | "sync-new" if peer != "ours" => {
                 return Some(Self { work: "sync-get", ..self.clone() });
             }
             _ if self.is_rate() => return Some(self.clone()),
@@ -257,6 +275,9 @@ impl Cell {
             "inflight" => peer != "kazoo",
             "sync-names" => peer == "raw",
             "sync-exists" => peer.starts_with("kezhuw"),
+            "sync-batch" | "walk" => {
+                matches!(peer, "kezhuw-mt" | "kezhuw-ct" | "java" | "kazoo")
+            }
             "get-many" => !matches!(peer, "zk08" | "ours-batch"),
             work if work.starts_with("pipe-mix") => !matches!(peer, "zk08" | "ours-batch"),
             work if work.starts_with("pipe-") => peer != "zk08",
@@ -276,6 +297,10 @@ impl Cell {
             ("sync-get", 1) => format!("read, {callers}"),
             ("sync-get", _) => format!("repeated read, {callers}"),
             ("sync-first", _) => format!("first read, {callers}"),
+            ("sync-new", _) => format!("random read, {n} threads of a new client"),
+            ("sync-batch", _) => format!("{BATCH_LEN} reads and a write, {callers}"),
+            ("walk", _) => format!("first walk, {n} nodes"),
+            ("cache", _) => format!("filling a cache, {n} nodes"),
             ("get-many", _) => format!("first read, {n} nodes at once"),
             ("sync-set", _) => format!("write, {callers}"),
             ("pipe-get", _) => format!("repeated read, {n} in flight"),

@@ -135,6 +135,19 @@ public class Driver {
                 return () -> check(zk.getData(randomNode(), false, null).length, size);
             case "sync-set":
                 return () -> zk.setData(path, data, -1);
+            case "sync-batch":
+                return () -> {
+                    CountDownLatch missing = new CountDownLatch(128);
+                    for (int i = 0; i < 128; i++) {
+                        zk.getData(randomNode(), false, (rc, p, ctx, value, stat) -> {
+                            if (rc != 0) fail(Code.get(rc));
+                            else check(value.length, size);
+                            missing.countDown();
+                        }, null);
+                    }
+                    missing.await();
+                    zk.setData(path, data, -1);
+                };
             case "sync-list":
                 String list = "/zk-bench-list-" + size;
                 return () -> check(zk.getChildren(list, false).size(), size);
@@ -458,7 +471,7 @@ public class Driver {
             }
         });
         connected.await();
-        if (work.endsWith("-get") || work.startsWith("pipe-mix-")) nameNodes();
+        if (work.endsWith("-get") || work.equals("sync-batch") || work.startsWith("pipe-mix-")) nameNodes();
         Call call = blocking();
         if (call != null) {
             Worker[] workers = workers(n);

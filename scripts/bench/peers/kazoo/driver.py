@@ -75,10 +75,17 @@ class Worker:
         return stage != OVER
 
 
+def read_batch_and_write():
+    for answer in [zk.get_async(random.choice(nodes)) for _ in range(128)]:
+        check(len(answer.get()[0]), size)
+    zk.set(path, data)
+
+
 def sync(worker):
     call = {
         "sync-get": lambda: check(len(zk.get(random.choice(nodes))[0]), size),
         "sync-set": lambda: zk.set(path, data),
+        "sync-batch": read_batch_and_write,
         "sync-list": lambda: check(len(zk.get_children(f"/zk-bench-list-{size}")), size),
     }[work]
     while True:

@@ -35,6 +35,8 @@ Operations per second, at commit `{commit}`.
 - A first read is of a node that the client has not read before. This crate merges repeated reads of
   small nodes, and first reads only if they are submitted at once, as by `get_many`. The other clients
   have no such call, and keep 1,000 reads in flight.
+- A new client chooses among 20,000 nodes at random, and is measured from its first read. So its first
+  reads give way to repeated reads during the round.
 - Threads of one client share its session. This crate merges their additions, and
   passes a lock from one to the next. Separate clients have a session each, as separate processes do.
 - An operation on a lock is an acquisition and a release. One on a queue removes an item.

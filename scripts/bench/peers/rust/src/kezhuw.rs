@@ -49,7 +49,7 @@ pub async fn run(job: &Job) -> Result<()> {
     }
     let zk = connect(job).await?;
     let figures = match job.work.as_str() {
-        "sync-get" | "sync-exists" | "sync-set" | "sync-list" => sync(job, &zk).await?,
+        "sync-get" | "sync-exists" | "sync-set" | "sync-list" | "sync-batch" => sync(job, &zk).await?,
         "lock" | "lock-sessions" => lock(job, &zk).await?,
         "add" => add(job, &zk).await?,
         work if work.starts_with("pipe-") => pipe(job, &zk).await?,
@@ -113,6 +113,13 @@ impl Target {
                 same(stat.data_length.try_into()?, self.job.size)
             }
             "sync-set" => Ok(zk.set_data(&self.path, &self.data, None).await.map(drop)?),
+            "sync-batch" => {
+                let reads = Vec::from_iter(self.nodes.next_batch().map(|path| zk.get_data(path)));
+                for read in reads {
+                    same(read.await?.0.len(), self.job.size)?;
+                }
+                Ok(zk.set_data(&self.path, &self.data, None).await.map(drop)?)
+            }
             _ => same(zk.list_children(&self.path).await?.len(), self.job.size),
         }
     }
