@@ -10,7 +10,9 @@
 //! | any other request | the batches go without their samples, as separate reads would |
 //!
 //! Beside busy writers, nearly every sample would be given up, after the server has got its
-//! requests. So while such a sample is in flight, a batch of known nodes asks for none.
+//! requests. So once that has happened, a batch of known nodes asks for none. Its reads are merged as
+//! separate reads would be. That ends when the [known sizes](crate::session::merge::known_sizes) are
+//! no longer trusted, as after a pause.
 
 use std::iter::successors;
 use std::time::Instant;
@@ -89,12 +91,12 @@ impl<T, W> Link<T, W> {
         op: OpCode,
         now: Instant,
     ) {
-        let policy = &self.merge_policy;
         let shares_round_trip = self.awaits_sample();
-        let may_merge = count > 1 && policy.is_on() && merged::is_plain_read(op, &frames);
-        let sizes = if !may_merge || count >= MIN_SAMPLED_READS && self.skips_sample(op, &frames) {
+        let may_merge =
+            count > 1 && self.merge_policy.is_on() && merged::is_plain_read(op, &frames);
+        let sizes = if !may_merge || self.skips_sample(op, &frames, count, now) {
             BatchSizes::Unknown
-        } else if count >= policy.min_sampled_reads(shares_round_trip) {
+        } else if count >= self.merge_policy.min_sampled_reads(shares_round_trip) {
             BatchSizes::Sampled(SizeSample::draw(
                 op,
                 &frames,
@@ -116,12 +118,17 @@ impl<T, W> Link<T, W> {
         self.open_batches.push_back(batch);
     }
 
-    /// Whether a batch with these reads asks for no sample; see the [module](self).
-    fn skips_sample(&self, op: OpCode, frames: &[u8]) -> bool {
+    /// Whether a long batch with these reads asks for no sample; see the [module](self).
+    fn skips_sample(&mut self, op: OpCode, frames: &[u8], count: u32, now: Instant) -> bool {
+        if count < MIN_SAMPLED_READS {
+            return false;
+        }
+        self.has_given_up_sample &=
+            self.obsolete_sample_replies > 0 || self.known_sizes.trusts(count as usize, now);
         let first = split_frame(frames);
         let mut reads =
             successors(Some(first), |(_, rest)| (!rest.is_empty()).then(|| split_frame(rest)));
-        self.obsolete_sample_replies > 0
+        self.has_given_up_sample
             && reads.all(|(frame, _)| self.known_sizes.contains(ReadId::of(op, frame)))
     }
 
@@ -193,6 +200,7 @@ impl<T, W> Link<T, W> {
             if batch.left <= 1 {
                 if let BatchSizes::Sampled(sample) = &batch.sizes {
                     self.obsolete_sample_replies += sample.missing_count();
+                    self.has_given_up_sample |= !sample.is_complete();
                 }
                 let mut last = Sent::new(Owner::User(batch.token), batch.op);
                 last.ends_batch = batch.count > 1;

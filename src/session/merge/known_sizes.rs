@@ -45,6 +45,13 @@ impl KnownSizes {
         self.current.contains_key(&read) || self.previous.contains_key(&read)
     }
 
+    /// Whether this many reads of known nodes may be merged at once.
+    #[inline]
+    pub(crate) fn trusts(&mut self, count: usize, now: Instant) -> bool {
+        self.expire(now);
+        count <= MIN_TRUSTED_READS + self.confirmed_count
+    }
+
     /// Returns what is known of a read, while `merged_count` merged reads are in flight.
     pub(crate) fn estimate(
         &mut self,
@@ -52,9 +59,8 @@ impl KnownSizes {
         merged_count: usize,
         now: Instant,
     ) -> Option<Estimate> {
-        self.expire(now);
+        let may_merge = self.trusts(merged_count + 1, now);
         let len = *self.current.get(&read).or_else(|| self.previous.get(&read))?;
-        let may_merge = merged_count < MIN_TRUSTED_READS + self.confirmed_count;
         Some(Estimate { len: len.into(), may_merge })
     }
 

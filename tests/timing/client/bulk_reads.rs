@@ -151,6 +151,36 @@ fn threads_that_read_batches_and_write_do_not_wait_for_each_other() {
 }
 
 #[test]
+fn threads_that_read_known_batches_and_write_in_step_need_two_round_trips_for_both() {
+    const SHORT_ROUND_TRIP: Duration = Duration::from_millis(80);
+    in_virtual_time(|sim| {
+        let tree = FarTree::new(sim, &[40 * 128], 0);
+        tree.proxy.delay(Way::ToClient, SHORT_ROUND_TRIP);
+        tree.cost(|zk| {
+            let repeat = |rounds| {
+                thread::scope(|scope| {
+                    for paths in tree.paths.chunks(128) {
+                        scope.spawn(move || {
+                            for _ in 0..rounds {
+                                zk.get_many(paths).expect("answered");
+                                zk.set_data("/tree", "", Version::Any).expect("there");
+                            }
+                        });
+                    }
+                });
+            };
+            repeat(4);
+            tree.proxy.reset_counts();
+            let start = Instant::now();
+            repeat(4);
+            let (took, requests) = (start.elapsed(), tree.proxy.counts().to_server.frames);
+            // A sample would add 16 requests to its batch, and up to one round trip.
+            assert!(took < 11 * SHORT_ROUND_TRIP && requests < 4 * 40 * 6, "{took:?}, {requests}");
+        });
+    });
+}
+
+#[test]
 fn callback_of_a_read_behind_an_unanswered_sample_runs_at_its_deadline() {
     in_virtual_time(|sim| {
         let tree = FarTree::new(sim, &[128], 0);

@@ -224,7 +224,7 @@ fn other_requests_do_not_wait_for_samples_and_unsampled_nodes_are_not_merged() {
 }
 
 #[test]
-fn batches_of_known_nodes_ask_for_no_sample_while_another_has_been_given_up() {
+fn after_a_sample_was_given_up_known_nodes_get_none_until_the_reads_pause() {
     let mut exchange = Exchange::new(|_| SMALL);
     (0..2).for_each(|_| _ = exchange.batches(OpCode::GetData, 0..2_560));
     for n in 0..20 {
@@ -233,7 +233,13 @@ fn batches_of_known_nodes_ask_for_no_sample_while_another_has_been_given_up() {
     }
     // Only the first batch has a sample. Each has five merged requests, and one behind it.
     assert_eq!(exchange.run().requests, 16 + 20 * (5 + 1));
-    assert_eq!(exchange.batches(OpCode::GetData, 0..128).requests, 16 + 5);
+    assert_eq!(exchange.batches(OpCode::GetData, 0..128).requests, 5);
+    assert_eq!(exchange.batches(OpCode::GetData, 2_500..2_628).requests, 16 + 5, "new nodes");
+    exchange.fixture.pass(101);
+    exchange.singles(0..1);
+    exchange.size_of = |_| LARGE;
+    let cost = exchange.batches(OpCode::GetData, 0..128);
+    assert_eq!((cost.requests, cost.merged_bytes), (16 + 128, 0));
 }
 
 #[test]
