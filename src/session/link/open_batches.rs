@@ -5,8 +5,8 @@
 //!
 //! | behind a batch that waits for its sample | what happens |
 //! |---|---|
-//! | a batch of reads | it is opened too, so the samples share a round trip |
-//! | a single read without a watch | it waits among the open batches |
+//! | a batch of reads, also of stats or ACLs | it is opened too, so the samples share a round trip |
+//! | a single read of data or children, without a watch | it waits among the open batches |
 //! | any other request | the batches go without their samples, as separate reads would |
 //!
 //! Beside busy writers, nearly every sample would be given up, after the server has got its
@@ -72,8 +72,12 @@ impl<T, W> Link<T, W> {
     /// Whether `request` may be open beside the open batches.
     #[inline]
     pub(crate) fn may_join_batches(&self, request: &Request<T, W>) -> bool {
-        ReadWindow::counts(request.op)
-            && (request.count > 1 || self.awaits_sample() && request.change.is_none())
+        let is_counted = ReadWindow::counts(request.op);
+        if request.count > 1 {
+            is_counted || matches!(request.op, OpCode::Exists | OpCode::GetAcl)
+        } else {
+            is_counted && self.awaits_sample() && request.change.is_none()
+        }
     }
 
     #[inline]

@@ -128,6 +128,26 @@ fn batches_between_writes_share_their_round_trips_and_keep_their_order() {
 }
 
 #[test]
+fn batches_of_acls_and_stats_cost_the_batches_before_them_no_sample() {
+    in_virtual_time(|sim| {
+        let tree = FarTree::new(sim, &[1_280], 0);
+        let cost = tree.cost(|zk| {
+            let submit = |paths: &[String]| {
+                let data = zk.submit_all(paths.iter().map(op::GetData::new)).expect("room");
+                let acls = zk.submit_all(paths[..2].iter().map(op::GetAcl::new)).expect("room");
+                let stats = zk.submit_all(paths[..2].iter().map(op::Exists::new)).expect("room");
+                (data, acls, stats)
+            };
+            for (data, acls, stats) in Vec::from_iter(tree.paths.chunks(128).map(submit)) {
+                assert_eq!(data.flatten().count() + acls.flatten().count(), 130);
+                assert_eq!(stats.flatten().flatten().count(), 2);
+            }
+        });
+        assert!(cost.round_trips <= 3 && cost.requests < 300, "{cost:?}");
+    });
+}
+
+#[test]
 fn threads_that_read_batches_and_write_do_not_wait_for_each_other() {
     in_virtual_time(|sim| {
         let tree = FarTree::new(sim, &[128], 0);
