@@ -129,6 +129,8 @@ impl<T: Send + 'static> ReadChain<T> {
     pub(crate) fn wait(&self, call: &Call<'_>) -> Result<Finished<T>> {
         self.signal.state.lock().waiter = Some(thread::current());
         let mut since = Instant::now();
+        // A call without time learns nothing about the server.
+        let has_time = !call.deadline().is_over();
         let finished = call.wait_until(&[], || {
             let mut progress = self.progress.lock();
             if let Some(is_final) = progress.handle_reply() {
@@ -144,7 +146,7 @@ impl<T: Send + 'static> ReadChain<T> {
         }
         drop(state);
         finished.map_err(|error| {
-            let error = call.explain_missing_reply(since, error);
+            let error = if has_time { call.explain_missing_reply(since, error) } else { error };
             if matches!(error, Error::Timeout { .. }) {
                 self.signal.client.shared().counters.timeouts.increment();
             }

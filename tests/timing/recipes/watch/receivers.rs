@@ -193,6 +193,24 @@ fn loop_of_short_waits_receives_inside_a_callback() {
 }
 
 #[test]
+fn wait_without_time_reports_no_silent_server() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let zk = env.through(&proxy).connect().expect("serves");
+        proxy.delay(Way::ToClient, ms(200));
+        let watch = DataWatch::new(&zk, "/").unwrap();
+        for _ in 0..2 {
+            let error = watch.recv_timeout(ms(0)).expect_err("the reply is on its way");
+            assert!(error.is_timeout() && !error.is_connection(), "{error}");
+        }
+        assert!(watch.recv_timeout(ms(100)).expect_err("no reply in that time").is_connection());
+        sleep(ms(200));
+        assert!(watch.recv_timeout(ms(0)).expect("read meanwhile").is_some());
+    });
+}
+
+#[test]
 fn callbacks_of_several_watches_run_in_the_order_of_the_writes() {
     in_virtual_time(|sim| {
         let zk = TestEnv::new(sim).client();
