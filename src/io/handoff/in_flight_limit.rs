@@ -148,7 +148,7 @@ impl InFlightLimit {
                 && unsent_bytes(word) < self.byte_limit;
             if has_room && is_allowed(word) { Some(word + pack(n, bytes)) } else { None }
         };
-        self.packed_counts.fetch_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
+        self.packed_counts.try_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) fn call(function: impl FnOnce() -> Status) -> Status {
     RUNNING_CALLS.fetch_add(1, SeqCst);
     let status = if IS_EXITING.load(SeqCst) { None } else { Some(function()) };
     // In a forked child, another thread may have reset the count meanwhile.
-    let _ = RUNNING_CALLS.fetch_update(SeqCst, SeqCst, |calls| calls.checked_sub(1));
+    let _ = RUNNING_CALLS.try_update(SeqCst, SeqCst, |calls| calls.checked_sub(1));
     // The exit was waiting for this call. The library takes a lock when a thread ends, so this
     // thread must never end.
     while status.is_some() && IS_EXITING.load(SeqCst) {

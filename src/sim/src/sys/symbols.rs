@@ -25,7 +25,7 @@ use crate::{calls, ending, thread_mode, threads};
 macro_rules! replace {
     ($(fn $name:ident($($arg:ident: $type:ty),*) -> $result:ty, if $applies:expr => $body:expr;)*) => {$(
         #[unsafe(no_mangle)]
-        unsafe extern "C-unwind" fn $name($($arg: $type),*) -> $result {
+        unsafe extern "C" fn $name($($arg: $type),*) -> $result {
             if !(thread_mode::is_simulated() && $applies) {
                 return real!($name($($arg => $type),*) -> $result);
             }
@@ -107,8 +107,8 @@ replace! {
         ),
         _ => Err(EINVAL),
     };
-    fn read(fd: c_int, into: *mut u8, len: usize) -> isize, if fd >= FIRST_FD => {
-        calls::read(fd, bytes_mut(into, len), 0)
+    fn read(fd: c_int, into: *mut c_void, len: usize) -> isize, if fd >= FIRST_FD => {
+        calls::read(fd, bytes_mut(into.cast(), len), 0)
     };
     fn recv(fd: c_int, into: *mut u8, len: usize, flags: c_int) -> isize, if fd >= FIRST_FD => {
         calls::read(fd, bytes_mut(into, len), flags)
@@ -116,8 +116,8 @@ replace! {
     fn readv(fd: c_int, parts: *const iovec, count: c_int) -> isize, if fd >= FIRST_FD => {
         calls::read(fd, first_nonempty_buffer(parts, count as usize), 0)
     };
-    fn write(fd: c_int, from: *mut u8, len: usize) -> isize, if fd >= FIRST_FD || fd == 1 || fd == 2 => {
-        let bytes = bytes(from, len);
+    fn write(fd: c_int, from: *const c_void, len: usize) -> isize, if fd >= FIRST_FD || fd == 1 || fd == 2 => {
+        let bytes = bytes(from.cast(), len);
         if fd >= FIRST_FD { calls::write(fd, bytes, 0) } else { Ok(calls::print(bytes)) }
     };
     fn send(fd: c_int, from: *mut u8, len: usize, flags: c_int) -> isize, if fd >= FIRST_FD => {
@@ -220,11 +220,18 @@ replace! {
 
     // ---- the end of the process ----
 
-    fn exit(code: c_int) -> c_int, if true => calls::exit(&format!("exit({code})"));
     // `std::process::exit` lets only its first caller reach `exit`. Later callers wait in `pause`,
     // so their exit codes are unknown.
     fn pause() -> c_int, if kernel::with(|kernel| kernel.has_seen_exit) => calls::exit("exit");
     fn abort() -> c_int, if true => ending::fail("abort", "the program has aborted", false);
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn exit(code: c_int) -> ! {
+    if thread_mode::is_simulated() {
+        calls::exit(&format!("exit({code})"));
+    }
+    real!(exit(code => c_int) -> !)
 }
 
 unsafe extern "C" {
