@@ -9,7 +9,7 @@ use crate::session::counters::{OPERATIONS, RequestOutcome};
 use crate::session::state::SessionState;
 
 /// A [`Monitor`] that records to the recorder of the crate [`metrics`](https://docs.rs/metrics),
-/// version 0.24. Requires the feature `metrics`.
+/// version 0.25. Requires the feature `metrics`.
 ///
 /// | metric | type | labels | value |
 /// |---|---|---|---|

@@ -192,6 +192,11 @@ pub(super) struct Context {
     pub(super) is_complete: bool,
 }
 
+/// Returns the system's own message, which names the missing file or function.
+fn cause(error: &libloading::Error) -> String {
+    std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
+}
+
 impl Api {
     /// Returns the library, or why it cannot be loaded.
     pub(super) fn get() -> Result<&'static Self, String> {
@@ -206,13 +211,14 @@ impl Api {
         let mut last = String::new();
         for name in LIBRARIES {
             // SAFETY: the library has no initialization that could conflict with this process.
-            match unsafe { Library::new(name) } {
+            match unsafe { Library::new(*name) } {
                 Ok(library) => {
                     exit::guard_openssl(&library);
                     // SAFETY: the types above match the library's headers.
-                    return unsafe { Self::from(library) }.map_err(|e| format!("{name}: {e}"));
+                    return unsafe { Self::from(library) }
+                        .map_err(|e| format!("{name}: {}", cause(&e)));
                 }
-                Err(error) => last = error.to_string(),
+                Err(error) => last = cause(&error),
             }
         }
         Err(format!(
@@ -224,23 +230,23 @@ impl Api {
         // SAFETY: see the caller.
         unsafe {
             Ok(Self {
-                import_name: *library.get(b"gss_import_name\0")?,
-                canonicalize_name: *library.get(b"gss_canonicalize_name\0")?,
-                acquire_cred_from: *library.get(b"gss_acquire_cred_from\0")?,
-                inquire_cred: *library.get(b"gss_inquire_cred\0")?,
-                init_sec_context: *library.get(b"gss_init_sec_context\0")?,
-                wrap: *library.get(b"gss_wrap\0")?,
-                unwrap: *library.get(b"gss_unwrap\0")?,
-                display_status: *library.get(b"gss_display_status\0")?,
-                release_buffer: *library.get(b"gss_release_buffer\0")?,
-                release_name: *library.get(b"gss_release_name\0")?,
-                release_cred: *library.get(b"gss_release_cred\0")?,
-                delete_sec_context: *library.get(b"gss_delete_sec_context\0")?,
+                import_name: *library.get(c"gss_import_name")?,
+                canonicalize_name: *library.get(c"gss_canonicalize_name")?,
+                acquire_cred_from: *library.get(c"gss_acquire_cred_from")?,
+                inquire_cred: *library.get(c"gss_inquire_cred")?,
+                init_sec_context: *library.get(c"gss_init_sec_context")?,
+                wrap: *library.get(c"gss_wrap")?,
+                unwrap: *library.get(c"gss_unwrap")?,
+                display_status: *library.get(c"gss_display_status")?,
+                release_buffer: *library.get(c"gss_release_buffer")?,
+                release_name: *library.get(c"gss_release_name")?,
+                release_cred: *library.get(c"gss_release_cred")?,
+                delete_sec_context: *library.get(c"gss_delete_sec_context")?,
                 // These are in `libkrb5`, which the library depends on.
-                init_context: *library.get(b"krb5_init_context\0")?,
-                free_context: *library.get(b"krb5_free_context\0")?,
-                resolve_cache: *library.get(b"krb5_cc_resolve\0")?,
-                destroy_cache: *library.get(b"krb5_cc_destroy\0")?,
+                init_context: *library.get(c"krb5_init_context")?,
+                free_context: *library.get(c"krb5_free_context")?,
+                resolve_cache: *library.get(c"krb5_cc_resolve")?,
+                destroy_cache: *library.get(c"krb5_cc_destroy")?,
                 _library: library,
             })
         }
@@ -554,3 +560,20 @@ const MECHANISM_CODE: c_int = 2;
 #[cfg(test)]
 #[path = "library/tests/scripted.rs"]
 pub(super) mod scripted;
+
+#[cfg(all(test, target_os = "linux", target_env = "gnu"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_names_the_missing_file_or_function() {
+        // SAFETY: the first library does not exist, and the second is loaded already and has no
+        // function of Kerberos.
+        let (file, function) = unsafe {
+            let libc = Library::new("libc.so.6").unwrap();
+            (Library::new("libmissing.so").err(), Api::from(libc).err())
+        };
+        assert!(cause(&file.unwrap()).contains("libmissing.so"));
+        assert!(cause(&function.unwrap()).contains("gss_import_name"));
+    }
+}

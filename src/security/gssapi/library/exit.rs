@@ -44,7 +44,7 @@ pub(super) fn guard_openssl(library: &Library) {
     const NO_ATEXIT: u64 = 0x0008_0000;
     // SAFETY: this is the type in `openssl/crypto.h`, and the settings may be null.
     unsafe {
-        let Ok(init) = library.get::<Init>(b"OPENSSL_init_crypto\0") else { return };
+        let Ok(init) = library.get::<Init>(c"OPENSSL_init_crypto") else { return };
         call(|| {
             init(NO_ATEXIT, null());
             // The application may have initialized OpenSSL after `guard_exit`. Register our handler
