@@ -74,11 +74,10 @@ impl Security {
 
     /// Whether the connections are encrypted.
     pub(crate) fn is_tls(&self) -> bool {
-        #[cfg(feature = "tls-no-provider")]
-        if self.tls.is_some() {
-            return true;
+        cfg_select! {
+            feature = "tls-no-provider" => self.tls.is_some(),
+            _ => false,
         }
-        false
     }
 
     /// Whether [`prepare`](Self::prepare) may take long.
@@ -92,11 +91,10 @@ impl Security {
 
     /// Whether the client logs in with Kerberos.
     pub(crate) fn is_kerberos(&self) -> bool {
-        #[cfg(any(feature = "sasl", feature = "gssapi"))]
-        if self.sasl.as_ref().is_some_and(Sasl::is_kerberos) {
-            return true;
+        cfg_select! {
+            any(feature = "sasl", feature = "gssapi") => self.sasl.as_ref().is_some_and(Sasl::is_kerberos),
+            _ => false,
         }
-        false
     }
 
     /// Resolves the server's Kerberos principal ahead of [`prepare`](Self::prepare). This may block

@@ -87,10 +87,10 @@ impl ReadContext<'_> {
             if path.contains('\0') {
                 return Err(Code::BadArguments);
             }
-            if self.settings.release >= Release::V3_9 {
-                if let Some(node) = node {
-                    self.identities.check_permission(&node.acl, Permissions::READ)?;
-                }
+            if self.settings.release >= Release::V3_9
+                && let Some(node) = node
+            {
+                self.identities.check_permission(&node.acl, Permissions::READ)?;
             }
             if *watch {
                 self.add_watch(path, WatchKind::Data);

@@ -18,7 +18,7 @@ use super::sockets::ANY_LOOPBACK_PORT;
 use crate::client::Client;
 
 /// The limit for [`Proxy::delay`].
-const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
+const MAX_DELAY: Duration = Duration::from_hours(24);
 /// How long dropping a proxy waits for its running actions: twice the default timeout of a call.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -129,7 +129,7 @@ fn a_thousand_servers_leave_no_thread_or_descriptor() {
                 let ensemble = Ensemble::start(1 + n % 2 * 2).unwrap();
                 let proxy = ensemble.proxy().unwrap();
                 let mut raw = Raw::connect(proxy.addresses()[0]);
-                if n % 10 == 0 {
+                if n.is_multiple_of(10) {
                     proxy.before(Trigger::new(Operation::Create, "/a"), || {}).unwrap();
                     proxy.before(Trigger::new(Operation::Delete, "/a"), || {}).unwrap().disarm();
                 }

@@ -255,10 +255,10 @@ impl Handle {
             self.end_state.store(code, SeqCst);
         }
         let client = self.client();
-        if state.is_connected() {
-            if let Ok(client) = client {
-                self.session_id.refresh(client);
-            }
+        if state.is_connected()
+            && let Ok(client) = client
+        {
+            self.session_id.refresh(client);
         }
         self.log_state(state);
         self.report_state(code);

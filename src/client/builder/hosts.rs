@@ -41,7 +41,7 @@ impl ClientBuilder {
     #[doc(alias("reconnect", "nearest", "fallback_session_lifetime"))]
     pub fn prefer_first_hosts(mut self, interval: Duration) -> Self {
         let second = Duration::from_secs(1);
-        let day = Duration::from_secs(24 * 3600);
+        let day = Duration::from_hours(24);
         self.failback_interval = Some(interval.clamp(second, day));
         self
     }

@@ -112,4 +112,4 @@ pub(crate) fn sleep_until<'a>(
 }
 
 /// The length of a sleep without a deadline.
-pub(crate) const SLEEP_WITHOUT_DEADLINE: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const SLEEP_WITHOUT_DEADLINE: Duration = Duration::from_hours(24);

@@ -53,10 +53,11 @@ impl IoThread {
         }
         self.refuse_sent_auths();
         for effect in &mut self.effects {
-            if let Effect::Done { token, outcome: Outcome::Failed(failure), .. } = effect {
-                if *failure == (Failure::ConnectionLoss { sent: true }) && !token.waits_always() {
-                    *failure = Failure::Timeout { sent: true };
-                }
+            if let Effect::Done { token, outcome: Outcome::Failed(failure), .. } = effect
+                && *failure == (Failure::ConnectionLoss { sent: true })
+                && !token.waits_always()
+            {
+                *failure = Failure::Timeout { sent: true };
             }
         }
     }

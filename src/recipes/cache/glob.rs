@@ -226,10 +226,10 @@ impl Glob {
         self.target.run(deadline, ("wait", "a change"), |call| {
             loop {
                 let checked = connection();
-                if self.is_ahead_of_servers(from) {
-                    if let Some(news) = self.restart_news_if_lost(from, call)? {
-                        return Ok(news);
-                    }
+                if self.is_ahead_of_servers(from)
+                    && let Some(news) = self.restart_news_if_lost(from, call)?
+                {
+                    return Ok(news);
                 }
                 let news = call.wait_until(&[&self.tree.waiters, &shared.waiters], || {
                     let news =

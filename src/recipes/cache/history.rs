@@ -270,15 +270,15 @@ impl History {
         }
         // The next transaction is not settled yet. But the saved change may be settled by now, even
         // if its node was set again.
-        if let Some((zxid, path)) = self.saved_change.take().filter(|first| first.0 > from) {
-            if let Some(node) = nodes.get(&path) {
-                if zxid <= self.settled_zxid {
-                    let changes = vec![GlobChange::of(&path, node.data(), from)];
-                    return Some(GlobNews { zxid, changes });
-                }
-                self.saved_change = Some((zxid, path));
-                return None;
+        if let Some((zxid, path)) = self.saved_change.take().filter(|first| first.0 > from)
+            && let Some(node) = nodes.get(&path)
+        {
+            if zxid <= self.settled_zxid {
+                let changes = vec![GlobChange::of(&path, node.data(), from)];
+                return Some(GlobNews { zxid, changes });
             }
+            self.saved_change = Some((zxid, path));
+            return None;
         }
         self.saved_change = set;
         None

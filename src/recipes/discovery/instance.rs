@@ -320,7 +320,7 @@ fn decode_text(data: &[u8]) -> Option<Cow<'_, str>> {
         [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
         _ => return std::str::from_utf8(data).ok().map(Cow::Borrowed),
     };
-    let units = data.chunks_exact(2).flat_map(TryInto::try_into).map(decode_unit);
+    let units = data.as_chunks::<2>().0.iter().copied().map(decode_unit);
     char::decode_utf16(units).collect::<Result<String, _>>().ok().map(Cow::Owned)
 }
 

@@ -143,11 +143,11 @@ impl MultiLease {
         let mut now_ms = i64::MAX;
         // Estimate the ZooKeeper leader's clock: the end of the lease in slot 0, minus that lease's
         // remaining time.
-        if let Some(end_ms) = first_end {
-            if let Some((_, end)) = self.first_slot.find_other_holder(call)? {
-                let time_left = end.saturating_duration_since(Instant::now());
-                now_ms = end_ms.saturating_sub(saturating_millis(time_left));
-            }
+        if let Some(end_ms) = first_end
+            && let Some((_, end)) = self.first_slot.find_other_holder(call)?
+        {
+            let time_left = end.saturating_duration_since(Instant::now());
+            now_ms = end_ms.saturating_sub(saturating_millis(time_left));
         }
         records.retain(|_, record| record.end * 1000 > now_ms);
         let running: Vec<_> = records.keys().copied().collect();

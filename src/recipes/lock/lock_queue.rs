@@ -288,10 +288,11 @@ impl LockQueue {
         self.warn_of_foreign_nodes(&children, Some(own));
         let rivals = self.role.rivals();
         let decision = who_holds::decide(&children, own, rivals, 1);
-        if matches!(decision, LockDecision::Wait { .. }) && !call.is_try_only() {
-            if let Some(name) = curator_order::second_name(&children, own, self.role) {
-                return self.queue_again(hold, name, call);
-            }
+        if matches!(decision, LockDecision::Wait { .. })
+            && !call.is_try_only()
+            && let Some(name) = curator_order::second_name(&children, own, self.role)
+        {
+            return self.queue_again(hold, name, call);
         }
         match decision {
             LockDecision::Held => Ok(AcquireStep::Claim),

@@ -43,12 +43,12 @@ impl Users {
     /// Removes a handle. If it has written last, the handle that wrote before it must write again.
     fn remove(&mut self, id: u64) {
         let mut writers = self.open.iter_mut().rev().filter(|user| user.data.is_some());
-        if writers.next().is_some_and(|last| last.id == id) {
-            if let Some(earlier) = writers.next() {
-                earlier.must_write = true;
-                if let Some(thread) = earlier.keeper.clone().and_then(Schedule::schedule) {
-                    thread.unpark();
-                }
+        if writers.next().is_some_and(|last| last.id == id)
+            && let Some(earlier) = writers.next()
+        {
+            earlier.must_write = true;
+            if let Some(thread) = earlier.keeper.clone().and_then(Schedule::schedule) {
+                thread.unpark();
             }
         }
         self.open.retain(|user| user.id != id);

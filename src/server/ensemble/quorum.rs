@@ -220,10 +220,11 @@ impl Ensemble {
         if leader_left || !self.is_majority(|_, member| member.status != MemberStatus::Stopped) {
             self.end_epoch();
         }
-        if self.leader.is_none() && self.is_majority(|_, member| member.is_reachable()) {
-            if let Some(winner) = self.election_winner() {
-                self.begin_epoch(winner);
-            }
+        if self.leader.is_none()
+            && self.is_majority(|_, member| member.is_reachable())
+            && let Some(winner) = self.election_winner()
+        {
+            self.begin_epoch(winner);
         }
         self.admit_members();
         for number in 1..=self.members.len() {

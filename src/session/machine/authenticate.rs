@@ -326,12 +326,13 @@ impl<T, W: Clone> Machine<T, W> {
     /// log in.
     pub(super) fn login_required(&mut self) -> Disconnect {
         self.may_need_sasl = true;
-        if let Some(link) = &self.link {
-            if !link.is_logged_in && self.login != LoginState::Settled {
-                self.login = LoginState::Awaited;
-                if link.phase == LinkPhase::Authenticating {
-                    return Disconnect::AwaitsLogin;
-                }
+        if let Some(link) = &self.link
+            && !link.is_logged_in
+            && self.login != LoginState::Settled
+        {
+            self.login = LoginState::Awaited;
+            if link.phase == LinkPhase::Authenticating {
+                return Disconnect::AwaitsLogin;
             }
         }
         Disconnect::Unusable(sasl::required())

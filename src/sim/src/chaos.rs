@@ -199,7 +199,7 @@ impl Chaos {
         if is_spared || !self.sim.fault(&format!("{fault:?}"), format_args!("{process}{what}")) {
             return;
         }
-        let is_even = random_bits % 2 == 0;
+        let is_even = random_bits.is_multiple_of(2);
         let number = random_bits / 2;
         let direction = if is_even { Direction::ToServer } else { Direction::ToClient };
         match fault {
@@ -244,7 +244,7 @@ impl Chaos {
         let sessions = zk.sessions();
         let Ok(info) = info else { return };
         let session = pick_modulo(&sessions, random_bits as usize).map(|session| session.id);
-        let lag = if random_bits % 4 == 0 { Lag::Held } else { Lag::UntilNeeded };
+        let lag = if random_bits.is_multiple_of(4) { Lag::Held } else { Lag::UntilNeeded };
         let id = member.id();
         let is_running = info.role != Role::Stopped;
         let is_isolated_leader =

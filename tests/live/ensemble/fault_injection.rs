@@ -134,10 +134,10 @@ impl Upsets {
         let (sleeper, mortals) = ensemble.nodes().split_last().expect("three");
         let node: &Node = match mortals.iter().find(|node| node.id() == leader) {
             _ if round % 2 == 1 => sleeper,
-            Some(leader) if round % 3 > 0 => leader,
+            Some(leader) if !round.is_multiple_of(3) => leader,
             _ => &mortals[fastrand::usize(..mortals.len())],
         };
-        let fault = if round % 2 == 0 {
+        let fault = if round.is_multiple_of(2) {
             node.kill();
             thread::sleep(ms(fastrand::u64(..500)));
             node.launch();

@@ -240,7 +240,8 @@ fn holders_without_an_identifier_do_not_share_a_lease() {
     for (one, other) in [(nameless(), nameless()), (lease(&client, "", LONG), nameless())] {
         let held = take(&one).expect("free");
         assert!(take(&other).is_none() && take(&lease(&client, "", LONG)).is_none());
-        assert!(take(&one.clone()).expect("its own").fence() > held.fence());
+        let clone = one.clone();
+        assert!(take(&clone).expect("its own").fence() > held.fence());
         take(&one).expect("its own").release().expect("held");
     }
 }

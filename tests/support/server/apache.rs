@@ -230,10 +230,10 @@ impl Jvm {
     fn try_ready(&self, node: &Node) -> Result<(), Trouble> {
         let mut trouble = None;
         let mut settled = || {
-            if let Some(child) = self.child().as_mut() {
-                if let Some(status) = child.try_wait().expect("our own child") {
-                    trouble = Some(Trouble::Died(status.to_string()));
-                }
+            if let Some(child) = self.child().as_mut()
+                && let Some(status) = child.try_wait().expect("our own child")
+            {
+                trouble = Some(Trouble::Died(status.to_string()));
             }
             if self.port_taken() {
                 trouble = Some(Trouble::PortTaken);

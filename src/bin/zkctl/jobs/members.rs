@@ -42,10 +42,10 @@ impl ProcessSet {
     /// `started` holds the pid and the process group of the first process, if they are known.
     pub(super) fn new(mark: &str, started: Option<(RawPid, RawPid)>) -> Self {
         let (first_pid, group) = started.unzip();
-        if first_pid == group {
-            if let Some(group) = first_pid.and_then(Pid::from_raw) {
-                return Self::Group(group);
-            }
+        if first_pid == group
+            && let Some(group) = first_pid.and_then(Pid::from_raw)
+        {
+            return Self::Group(group);
         }
         let mark = format!("{mark}={MARK_VALUE}");
         Self::Search(ProcessSearch { mark, first_pid, group, known: HashMap::new() })

@@ -56,10 +56,10 @@ fn run_tied(
     args: impl Iterator<Item = OsString>,
 ) -> Failure {
     #[cfg(target_os = "linux")]
-    if process_table::ps().is_none() {
-        if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
-            return Failure::io("prctl", error.into());
-        }
+    if process_table::ps().is_none()
+        && let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
+    {
+        return Failure::io("prctl", error.into());
     }
     // The parent may have ended before the death signal was set.
     if getppid() != parent {

@@ -33,10 +33,11 @@ pub(crate) fn diff(
     let mut unstated = UnstatedAcls::default();
     for step in Plan::new(context, first, second, &selection, Goal::Mirror)? {
         let mut step = step?;
-        if let Step::Update(update) = &mut step {
-            if selection.scope.acl && first.is_directory() {
-                unstated.compare(update);
-            }
+        if let Step::Update(update) = &mut step
+            && selection.scope.acl
+            && first.is_directory()
+        {
+            unstated.compare(update);
         }
         report.add(&step)?;
         listing.add(&step)?;

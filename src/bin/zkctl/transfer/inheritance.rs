@@ -52,10 +52,11 @@ impl Inheritance {
                 new.acl.clone_from(acl);
             }
         }
-        if new.path.is_empty() && !self.has_open_root {
-            if let Some(acl) = target.read_acl_above()? {
-                new.acl = acl;
-            }
+        if new.path.is_empty()
+            && !self.has_open_root
+            && let Some(acl) = target.read_acl_above()?
+        {
+            new.acl = acl;
         }
         if new.has_children {
             self.parents.push(Parent { path: new.path.clone(), acl: Some(new.acl.clone()) });

@@ -207,14 +207,14 @@ impl<'a> Plan<'a> {
             changed.acl = false;
             kept.acl = true;
         }
-        if changed.any() {
-            if let Err(failure) = self.check_update(&new, changed) {
-                // The old data must not get the new ACL. The children are still copied.
-                changed = Fields::default();
-                let path = new.path.clone();
-                let reason = SkipReason::Failed(failure);
-                self.ready.push_back(Step::Skip { path, reason, is_in_source: true });
-            }
+        if changed.any()
+            && let Err(failure) = self.check_update(&new, changed)
+        {
+            // The old data must not get the new ACL. The children are still copied.
+            changed = Fields::default();
+            let path = new.path.clone();
+            let reason = SkipReason::Failed(failure);
+            self.ready.push_back(Step::Skip { path, reason, is_in_source: true });
         }
         if is_other_data && !changed.data {
             new.data.clone_from(&old.data);

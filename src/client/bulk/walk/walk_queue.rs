@@ -562,10 +562,10 @@ mod tests {
         let mut rounds = VecDeque::new();
         let mut most_reads = 0;
         let mut most_bytes = 0;
-        let reads = Cell::new(0);
+        let reads = Cell::new(0_usize);
         let is_lost = || {
             reads.set(reads.get() + 1);
-            reads.get() % again == 0
+            reads.get().is_multiple_of(again)
         };
         while !queue.is_empty() {
             while let Some(next) = queue.take() {

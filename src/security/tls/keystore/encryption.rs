@@ -288,7 +288,7 @@ fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
 ) -> Result<SecretBytes, StoreError> {
     let cipher = C::new_from_slice(key).map_err(|_| StoreError::Damaged)?;
     let mode = cbc::Decryptor::inner_iv_slice_init(cipher, iv).map_err(|_| StoreError::Damaged)?;
-    if data.len() % iv.len() != 0 {
+    if !data.len().is_multiple_of(iv.len()) {
         return Err(StoreError::Damaged);
     }
     let len = mode.decrypt_padded::<Pkcs7>(&mut data).map_err(|_| StoreError::WrongPassword)?.len();

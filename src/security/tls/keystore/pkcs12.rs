@@ -24,10 +24,10 @@ pub(super) fn read(
         (kind, mut content) if kind == DATA => content.field()?.inner()?.octets()?,
         (kind, _) => return Err(StoreError::Unsupported(format!("the content type {kind}"))),
     };
-    if let Some(mac) = fields.next().transpose()? {
-        if verifies_checksum {
-            encryption::verify_mac(mac, &parts, password, budget)?;
-        }
+    if let Some(mac) = fields.next().transpose()?
+        && verifies_checksum
+    {
+        encryption::verify_mac(mac, &parts, password, budget)?;
     }
     let mut bags = Bags::default();
     for part in Element::parse_exact(&parts)?.sequence()? {
@@ -125,8 +125,8 @@ impl Bag {
             let (kind, mut values) = attribute?.split_oid()?;
             match kind.as_str() {
                 FRIENDLY_NAME => {
-                    let pairs = values.field()?.inner()?.content.chunks_exact(2);
-                    let units = pairs.flat_map(TryInto::try_into).map(u16::from_be_bytes);
+                    let (pairs, _) = values.field()?.inner()?.content.as_chunks();
+                    let units = pairs.iter().copied().map(u16::from_be_bytes);
                     bag.alias = String::from_utf16_lossy(&units.collect::<Vec<_>>());
                 }
                 LOCAL_KEY_ID => bag.key_id = values.field()?.inner()?.content.to_vec(),

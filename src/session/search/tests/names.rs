@@ -38,7 +38,7 @@ fn names_that_cannot_be_resolved_are_asked_for_less_and_less() {
     let mut net = Net::new(by_name(3), &[Peer::Serves; 3], ms(10_000));
     assert_eq!(net.run_until_connected(ms(100)), Some(at(1)));
     net.names = NameServer::Fails(ms(1));
-    net.stay_connected(Duration::from_secs(24 * 3600));
+    net.stay_connected(Duration::from_hours(24));
     assert!((20..=40).contains(&net.looked_up.len()), "{}", net.looked_up.len());
 }
 

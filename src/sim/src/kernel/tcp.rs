@@ -217,10 +217,8 @@ impl Kernel {
             socket.receive_buffer.drain(..len);
             let was_full = socket.unread_bytes == WINDOW_BYTES;
             socket.unread_bytes -= len;
-            if was_full {
-                if let Some(peer) = socket.peer {
-                    self.notify(peer);
-                }
+            if was_full && let Some(peer) = socket.peer {
+                self.notify(peer);
             }
         }
         Ok(len)
@@ -393,10 +391,8 @@ impl Kernel {
     /// has sent and that are still in transit are lost. Otherwise they arrive before the reset.
     pub(crate) fn cut(&mut self, process: ProcessId, loses_sent: bool) {
         for [near, far] in self.connections_of(process) {
-            if loses_sent {
-                if let Ok(far) = self.socket(far) {
-                    far.in_flight.clear();
-                }
+            if loses_sent && let Ok(far) = self.socket(far) {
+                far.in_flight.clear();
             }
             if let Ok(near) = self.socket(near) {
                 near.fail();

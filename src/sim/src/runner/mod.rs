@@ -275,11 +275,11 @@ impl Runner {
         let mut outcome = worker.run(job)?;
         let has_happened = |name: &&String| outcome.faults.iter().any(|(other, _)| other == *name);
         let missing = job.faults.iter().flatten().find(|name| !has_happened(name));
-        if outcome.failure.is_none() {
-            if let Some(name) = missing {
-                let why = format!("seed {} has no fault {name} in this build", job.seed);
-                return Err(invalid_input(why));
-            }
+        if outcome.failure.is_none()
+            && let Some(name) = missing
+        {
+            let why = format!("seed {} has no fault {name} in this build", job.seed);
+            return Err(invalid_input(why));
         }
         // Select by a hash of the seed, so that every scenario gets replays, however many scenarios
         // there are.

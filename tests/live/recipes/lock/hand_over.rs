@@ -15,7 +15,7 @@ fn line_up(lock: &Lock, witness: &Lock, before: usize) -> JoinHandle<(i64, Strin
     let thread = thread::spawn(move || {
         let guard = lock.acquire_timeout(patience()).expect("granted");
         let held = (guard.fence(), guard.path().to_owned());
-        if before % 2 == 0 {
+        if before.is_multiple_of(2) {
             guard.release().expect("held");
         }
         held

@@ -67,7 +67,7 @@ fn what_is_no_value_is_refused_and_left_alone() {
     assert_unreadable(bad.update(|value| Some(value + 1)), "/app/limits/bad");
     assert_eq!(client.get_data("/app/limits/bad").expect("there").0, b"many");
     let odd = Codec::new(
-        |value: &u32| if value % 2 == 0 { Ok(vec![1]) } else { Err("odd".into()) },
+        |value: &u32| if value.is_multiple_of(2) { Ok(vec![1]) } else { Err("odd".into()) },
         |_| Ok(0),
     );
     let odd = Modeled::new(&client, "/odd", odd).expect("a legal path");

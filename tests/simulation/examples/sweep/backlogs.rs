@@ -65,7 +65,7 @@ impl Change {
             Self::FrontRemoved | Self::JobReturns => number < 3_000,
             Self::LongRunRemoved => (40..3_000).contains(&number),
             Self::ShortRunRemoved => (40..900).contains(&number),
-            Self::MostRemoved => number < 4_000 && number % 100 != 0,
+            Self::MostRemoved => number < 4_000 && !number.is_multiple_of(100),
         }
     }
 }

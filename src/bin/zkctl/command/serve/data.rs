@@ -162,10 +162,10 @@ fn has_files_of_apache(directory: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(directory)? {
         let name = entry?.file_name();
         let mut parts = name.to_str().unwrap_or_default().split('.');
-        if let (Some("log" | "snapshot"), Some(zxid)) = (parts.next(), parts.next()) {
-            if u64::from_str_radix(zxid, 16).is_ok() {
-                return Ok(true);
-            }
+        if let (Some("log" | "snapshot"), Some(zxid)) = (parts.next(), parts.next())
+            && u64::from_str_radix(zxid, 16).is_ok()
+        {
+            return Ok(true);
         }
     }
     Ok(false)

@@ -231,14 +231,11 @@ impl<'a> DirectoryWriter<'a> {
     fn update_link(&mut self, mut link: OpenNode, new: &Record) {
         link.want_acl(new.stated_acl());
         let acl = link.wanted_acls.own;
-        if let Some(parent) = self.open.last_mut() {
-            if !same_acl(acl.as_deref(), link.inherited.later.as_deref()) {
-                let name = path::name(&new.path).to_owned();
-                parent
-                    .wanted_acls
-                    .exceptions
-                    .insert(name, acl.unwrap_or_else(|| vec![Acl::open()]));
-            }
+        if let Some(parent) = self.open.last_mut()
+            && !same_acl(acl.as_deref(), link.inherited.later.as_deref())
+        {
+            let name = path::name(&new.path).to_owned();
+            parent.wanted_acls.exceptions.insert(name, acl.unwrap_or_else(|| vec![Acl::open()]));
         }
         self.links.push((link.place, hash(new.bytes())));
     }
@@ -313,10 +310,11 @@ impl<'a> DirectoryWriter<'a> {
             if node.copied_children == 0 && node.has_children {
                 self.files.fill_if_empty(&node.place)?;
             }
-            if node.inherited.changes() && node.could_inherit(node.inherited.later.as_deref()) {
-                if let Some(parent) = self.open.last_mut() {
-                    parent.heirs.push(node.place);
-                }
+            if node.inherited.changes()
+                && node.could_inherit(node.inherited.later.as_deref())
+                && let Some(parent) = self.open.last_mut()
+            {
+                parent.heirs.push(node.place);
             }
         }
         Ok(())

@@ -129,10 +129,8 @@ impl TreeReader<'_> {
         };
         let mut acls = acls.into_iter();
         for (index, (path, data, stat)) in batch.nodes.into_iter().enumerate() {
-            while batch.left_out.front().is_some_and(|(before, ..)| *before == index) {
-                if let Some((_, path, why)) = batch.left_out.pop_front() {
-                    self.leave_out(path, why);
-                }
+            while let Some((_, path, why)) = batch.left_out.pop_front_if(|(at, ..)| *at == index) {
+                self.leave_out(path, why);
             }
             let acl = match self.acls {
                 Some(_) => self

@@ -50,7 +50,7 @@ pub(super) fn load(items: &mut Items, has_acls: bool) -> Result<Entry, Failure> 
     };
     let mut record = Record { has_children, ..Record::new(path) };
     record.counter = u32::from_le_bytes(items.array()?);
-    record.data = Some(items.bytes()?).filter(|_| has_data);
+    record.data = has_data.then_some(items.bytes()?);
     record.data_origin = Origin::Stated;
     record.acl_origin = if has_acls { Origin::Stated } else { Origin::Unknown };
     if !has_default_acl {

@@ -88,10 +88,10 @@ impl Reader {
     fn run(&self, recipes: &[Open], is_quiet: impl Fn() -> bool, complain: impl Fn(String)) {
         let world = self.world;
         loop {
-            if let Some(mut follower) = world.choose(recipes)(self) {
-                if self.follow(&mut *follower, &is_quiet, &complain).is_some() {
-                    return;
-                }
+            if let Some(mut follower) = world.choose(recipes)(self)
+                && self.follow(&mut *follower, &is_quiet, &complain).is_some()
+            {
+                return;
             }
             world.nap(secs(20));
         }

@@ -112,7 +112,7 @@ pub fn run(cluster: Cluster) {
         let (client, root) = cluster.connect(Duration::ZERO);
         fill_pool_of_io_thread(&client, root);
         let mut use_handle = open(&client, &format!("{root}{path}"));
-        for round in 0.. {
+        for round in 0..=usize::MAX {
             while begun_rounds.load(SeqCst) == round {
                 thread::sleep(millis(100));
             }
