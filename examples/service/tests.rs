@@ -221,9 +221,10 @@ struct Process {
 
 impl Process {
     fn start(servers: &str, name: &str) -> Self {
-        // This test is target/debug/deps/service-….
-        let program = env::current_exe().unwrap().parent().unwrap().join("../examples/service");
-        let mut command = Command::new(program);
+        // This test is somewhere below target/debug/build.
+        let own = env::current_exe().unwrap();
+        let build = own.ancestors().find(|path| path.ends_with("build")).unwrap();
+        let mut command = Command::new(build.with_file_name("examples").join("service"));
         command.args([servers, name]).env_remove("RUST_LOG");
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.spawn().expect("`cargo build --example service` makes it");

@@ -90,10 +90,11 @@ impl Drop for Run {
     }
 }
 
-/// Beside this test's own binary: `target/debug/deps/live-…` and `target/debug/examples/…`.
+/// The examples are in `target/debug/examples`, and this test is below `target/debug/build`.
 fn binary(name: &str) -> PathBuf {
     let own = std::env::current_exe().expect("this test");
-    own.parent().and_then(Path::parent).expect("target/debug").join("examples").join(name)
+    let build = own.ancestors().find(|path| path.ends_with("build")).expect("cargo's directory");
+    build.with_file_name("examples").join(name)
 }
 
 fn source(name: &str) -> String {
