@@ -3,7 +3,6 @@
 
 use std::io::{self, Read};
 
-use encoding_rs::{DecoderResult, UTF_8};
 use zeroize::Zeroizing;
 
 use crate::secret::Secret;
@@ -36,15 +35,18 @@ pub(crate) fn read_password(reader: impl Read) -> io::Result<Secret> {
 }
 
 /// Returns the text with [`INVALID`] for each malformed sequence, and with LF for each line end.
-pub(crate) fn decode(mut bytes: &[u8]) -> Zeroizing<String> {
-    let mut decoder = UTF_8.new_decoder();
+///
+/// It does not use `encoding_rs`, which leaves copies of its input on the stack.
+pub(crate) fn decode(bytes: &[u8]) -> Zeroizing<String> {
     // Enough for any input, so that nothing is reallocated.
     let mut text = Zeroizing::new(String::with_capacity(3 * bytes.len() + 16));
-    while let (DecoderResult::Malformed(..), read) =
-        decoder.decode_to_string_without_replacement(bytes, &mut text, true)
-    {
-        text.push(INVALID);
-        bytes = bytes.get(read..).unwrap_or_default();
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => text.extend(utf16_chars(rest, u16::from_le_bytes)),
+        [0xfe, 0xff, rest @ ..] => text.extend(utf16_chars(rest, u16::from_be_bytes)),
+        _ => bytes.utf8_chunks().for_each(|chunk| {
+            text.push_str(chunk.valid());
+            text.extend(chunk.invalid().first().map(|_| INVALID));
+        }),
     }
     let mut lines = Zeroizing::new(String::with_capacity(text.len() + 1));
     for line in text.lines().flat_map(|line| line.split('\r')) {
@@ -52,6 +54,12 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Zeroizing<String> {
         lines.extend([line.trim_start_matches('\u{feff}'), "\n"]);
     }
     lines
+}
+
+fn utf16_chars(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = char> {
+    let (pairs, odd_byte) = bytes.as_chunks();
+    let chars = char::decode_utf16(pairs.iter().copied().map(unit));
+    chars.map(|char| char.unwrap_or(INVALID)).chain(odd_byte.iter().map(|_| INVALID))
 }
 
 #[cfg(test)]
