@@ -1,12 +1,12 @@
-//! The crates `zookeeper` and `zookeeper-client` in the table "Sharing a path" of
-//! `guide::coming_from`. The first test builds `rust-driver`, which takes about a minute.
+//! The crate `zookeeper-client` in the table "Sharing a path" of
+//! `guide::coming_from`. The test builds `rust-driver`, which takes about a minute.
 
 use std::path::Path;
 use std::process::Command;
 use std::rc::Rc;
 use std::sync::Once;
 
-use zookeeper_blocking::recipes::{NameStyle, Queue, queue::QueueKind};
+use zookeeper_blocking::recipes::NameStyle;
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::TestEnv;
@@ -28,30 +28,6 @@ fn lock_of_zookeeper_client_is_shared_only_with_curators_names() {
         ("new_custom", "x-", Recipe::Lock, NameStyle::Curator, Overlap::Always),
         ("new_custom", "x-", Recipe::Lock, NameStyle::Kazoo, Overlap::Always),
     ]);
-}
-
-#[test]
-#[ignore = "builds other crates; use scripts/test --test live -- rust_crates"]
-fn latch_of_zookeeper_is_shared_if_its_id_ends_like_curators_names() {
-    check(&[
-        ("latch", "host7", Recipe::Election, NameStyle::Curator, Overlap::IfPeerIsFirst),
-        ("latch", "host7", Recipe::Election, NameStyle::Kazoo, Overlap::Always),
-        ("latch", "host7-latch", Recipe::Election, NameStyle::Curator, Overlap::Never),
-    ]);
-}
-
-#[test]
-#[ignore = "builds other crates; use scripts/test --test live -- rust_crates"]
-fn queue_of_zookeeper_is_a_simple_queue() {
-    let env = TestEnv::new();
-    let peer = start(&env, &["queue", "/queue"]);
-    let queue = Queue::new(&env.client(), "/queue").expect("legal");
-    assert_eq!(peer.ask(&["offer", "first"]), "true");
-    assert_eq!(queue.count().expect("answered"), 0);
-    let queue = queue.kind(QueueKind::Simple);
-    queue.put("second").expect("put");
-    assert_eq!(queue.take().expect("an item").data, b"first");
-    assert_eq!(peer.ask(&["take"]), "second");
 }
 
 fn check(rows: &[(&str, &str, Recipe, NameStyle, Overlap)]) {

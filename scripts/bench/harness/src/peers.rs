@@ -21,7 +21,7 @@ impl Peer {
 }
 
 /// All clients, in the order of the tables.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 12] = [
     "raw",
     "ours",
     "ours-batch",
@@ -29,7 +29,6 @@ pub const NAMES: [&str; 13] = [
     "kezhuw-mt",
     "kezhuw-ct",
     "kezhuw-bo",
-    "zk08",
     "c-nodns",
     "c",
     "java",
@@ -45,17 +44,16 @@ pub struct Library {
     pub peers: &'static [&'static str],
 }
 
-pub const LIBRARIES: [Library; 6] = [
+pub const LIBRARIES: [Library; 5] = [
     Library { name: "this crate", peers: &["ours"] },
     Library { name: "zookeeper-client", peers: &["kezhuw-mt", "kezhuw-ct"] },
-    Library { name: "zookeeper (crate)", peers: &["zk08"] },
     Library { name: "Apache C", peers: &["c-nodns"] },
     Library { name: "Java, Curator", peers: &["java", "curator"] },
     Library { name: "Kazoo", peers: &["kazoo"] },
 ];
 pub const OURS: Library = LIBRARIES[0];
-pub const OTHER_RUST: &[Library] = &[LIBRARIES[1], LIBRARIES[2]];
-pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[3], LIBRARIES[4], LIBRARIES[5]];
+pub const OTHER_RUST: &[Library] = &[LIBRARIES[1]];
+pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[2], LIBRARIES[3], LIBRARIES[4]];
 
 /// Returns the clients of a full run.
 pub fn published() -> Vec<&'static str> {

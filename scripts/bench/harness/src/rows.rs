@@ -278,9 +278,7 @@ impl Cell {
             "sync-batch" | "walk" => {
                 matches!(peer, "kezhuw-mt" | "kezhuw-ct" | "java" | "kazoo")
             }
-            "get-many" => !matches!(peer, "zk08" | "ours-batch"),
-            work if work.starts_with("pipe-mix") => !matches!(peer, "zk08" | "ours-batch"),
-            work if work.starts_with("pipe-") => peer != "zk08",
+            work if work.starts_with("pipe-") && !work.starts_with("pipe-mix") => true,
             _ => peer != "ours-batch",
         }
     }

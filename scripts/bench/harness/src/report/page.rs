@@ -43,8 +43,7 @@ Operations per second, at commit `{commit}`.
 - `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
   It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
 - Apache's C library runs with its repeated name lookup switched off.
-- A dash means that the library was not measured in that row. The crate `zookeeper` has a queue,
-  which was not measured.
+- A dash means that the library was not measured in that row.
 - Compare a ratio with [the noise](#the-noise) of its row.
 
 `scripts/bench/run` writes this page. [README.md](README.md) describes the method and what limits the rates.

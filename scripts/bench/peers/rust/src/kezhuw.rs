@@ -49,7 +49,9 @@ pub async fn run(job: &Job) -> Result<()> {
     }
     let zk = connect(job).await?;
     let figures = match job.work.as_str() {
-        "sync-get" | "sync-exists" | "sync-set" | "sync-list" | "sync-batch" => sync(job, &zk).await?,
+        "sync-get" | "sync-exists" | "sync-set" | "sync-list" | "sync-batch" => {
+            sync(job, &zk).await?
+        }
         "lock" | "lock-sessions" => lock(job, &zk).await?,
         "add" => add(job, &zk).await?,
         work if work.starts_with("pipe-") => pipe(job, &zk).await?,

@@ -1,13 +1,12 @@
-//! Rust clients, measured. Same command line and output as `zk-bench client`.
+//! The crate `zookeeper-client`, measured. Same command line and output as `zk-bench client`.
 //!
 //!   zk-bench-peers PEER HOST:PORT WORK N LENGTH SIZE
 //!
-//! PEER is zk08 (crate zookeeper), or kezhuw-mt, -ct, -bo (crate zookeeper-client: tasks on a runtime
-//! of many threads or of one, or OS threads that wait for each call).
+//! PEER is kezhuw-mt or kezhuw-ct for tasks on a runtime of many threads or of one, or kezhuw-bo
+//! for OS threads that wait for each call.
 
 mod kezhuw;
 mod tasks;
-mod zk08;
 
 use std::process::ExitCode;
 
@@ -26,7 +25,6 @@ fn main() -> ExitCode {
 fn run(peer: &str, job: &[&str]) -> Result<()> {
     let job = Job::parse(job)?;
     match peer {
-        "zk08" => zk08::run(&job),
         "kezhuw-mt" => many()?.block_on(kezhuw::run(&job)),
         "kezhuw-ct" => one()?.block_on(kezhuw::run(&job)),
         "kezhuw-bo" => kezhuw::run_threads(&job, &many()?),

@@ -1,22 +1,17 @@
-//! Runs one recipe of the crate `zookeeper` or `zookeeper-client` for a test.
+//! Runs a lock of the crate `zookeeper-client` for a test.
 //!
-//! Usage: `rust-driver CONNECT KIND PATH [NAME]`. `tests/live/interop/driven.rs` describes the input
-//! and output. A lock or latch begins to contend at once.
+//! Usage: `rust-driver CONNECT KIND PATH NAME`. `tests/live/interop/driven.rs` describes the input
+//! and output. The lock begins to contend at once.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{env, io};
 
-use zookeeper::ZooKeeper;
-use zookeeper::recipes::leader::LeaderLatch;
-use zookeeper::recipes::queue::ZkQueue;
 use zookeeper_client::{Acls, Client, LockPrefix};
 
 fn main() {
     let args: Vec<&'static str> = env::args().skip(1).map(|arg| &*arg.leak()).collect();
     match args[..] {
-        [connect, "latch", path, id] => latch(connect, path, id),
-        [connect, "queue", path] => queue(connect, path),
         [connect, kind, path, name] => {
             let prefix = match kind {
                 "new_curator" => LockPrefix::new_curator(path, name),
@@ -28,25 +23,6 @@ fn main() {
         }
         _ => panic!("unknown arguments {args:?}"),
     }
-}
-
-fn latch(connect: &str, path: &str, id: &str) {
-    let latch = LeaderLatch::new(blocking_client(connect), id.to_owned(), path.to_owned());
-    latch.start().expect("started");
-    serve(|words| match words {
-        ["holds"] => latch.has_leadership().to_string(),
-        ["release"] => latch.stop().is_ok().to_string(),
-        _ => panic!("unknown request {words:?}"),
-    });
-}
-
-fn queue(connect: &str, path: &str) {
-    let queue = ZkQueue::new(blocking_client(connect), path.to_owned()).expect("created");
-    serve(|words| match words {
-        ["offer", item] => queue.offer(item.as_bytes().to_vec()).is_ok().to_string(),
-        ["take"] => String::from_utf8(queue.take().expect("an item")).expect("text"),
-        _ => panic!("unknown request {words:?}"),
-    });
 }
 
 fn lock(connect: &str, prefix: LockPrefix<'static>) {
@@ -66,10 +42,6 @@ fn lock(connect: &str, prefix: LockPrefix<'static>) {
         ["release"] => guard.lock().expect("no panic").take().is_some().to_string(),
         _ => panic!("unknown request {words:?}"),
     });
-}
-
-fn blocking_client(connect: &str) -> Arc<ZooKeeper> {
-    Arc::new(ZooKeeper::connect(connect, SESSION_TIMEOUT, |_| {}).expect("connected"))
 }
 
 /// Answers each request until the input ends.
