@@ -16,8 +16,8 @@ use crate::failure::Failure;
 #[derive(Args, Debug)]
 pub(super) struct ImportArgs {
     /// Start with the nodes of this export, which must be a file and not a directory. Nothing is
-    /// imported if the directory of --data has nodes from an earlier run. If several exports have
-    /// the same node, the last export wins
+    /// imported if an earlier run has used the directory of --data. If several exports have the
+    /// same node, the last export wins
     #[arg(long = "import", value_name = "FILE")]
     pub(super) files: Vec<String>,
 
