@@ -15,9 +15,9 @@ use crate::transfer::{Location, Purpose, SelectionArgs, export};
 /// also impossible if the subtree does not fit into $TMPDIR or into those 16 GiB. It is impossible
 /// on servers without persistent watches too, which are ZooKeeper before 3.6 and ClickHouse Keeper.
 ///
-/// Without a snapshot, the export is still written. A warning then names the nodes that have
+/// Without a snapshot, the export is still written. A warning then names up to 100 nodes that have
 /// changed or have lost a child during the read. The last line of the export names them too
-/// (in_doubt).
+/// (in_doubt_paths), and counts all such nodes (in_doubt).
 ///
 /// A snapshot has two limits. Servers do not report a change of only an ACL, so an ACL in the
 /// export may be older than the data of other nodes. Servers may also hide the changes of nodes

@@ -32,17 +32,19 @@ use crate::transfer::{
 /// their common parent first.
 ///
 /// If a line has no data, an existing node keeps its data. If a line has no acl, an existing node
-/// keeps its ACL. A warning names such a node, and -f --exact overwrites it. "data":null erases the
-/// data. An acl that is "" or null counts as no acl.
+/// keeps its ACL, except in an export with "has_acls":true. A warning names each node that stays
+/// different. To overwrite it, pass -f and see --exact. "data":null erases the data. An acl that is
+/// "" or null counts as no acl.
 ///
 /// A new node without acl inherits its parent's ACL. It is open to everybody instead if the file
-/// gives its parent an acl. With --exact, a new top node without acl is open too.
+/// gives its parent an acl, unless inherit_acl applies. With --exact, a new top node without acl is
+/// open too.
 ///
-/// In an export with has_acls, a line without acl stands for an open node. That does not apply
-/// below a node that has inherit_acl.
+/// In an export with "has_acls":true, a line without acl stands for an open node. That does not
+/// apply below a node that has inherit_acl.
 ///
-/// In a file without has_acls, zkctl refuses a line without acl if the nearest acl above it does
-/// not let everybody read. It does so before its first write. Give that line an acl, or add
+/// In any other file, zkctl refuses a line without acl if the nearest acl above it does not let
+/// everybody read. It does so before its first write. Give that line an acl, or add
 /// "inherit_acl":true to the line with that nearest acl. If the node is meant to be open, pass
 /// --exact.
 ///
