@@ -37,6 +37,8 @@ fn command_that_writes_refuses_an_empty_name() {
         "counter /app/ --set 5",
         "queue put /app/ item",
         "queue take -n /app/",
+        "barrier create /app/new/",
+        "barrier remove /app/a/key/",
         "cp -rf /app/a /app/new/",
         "mirror -y /app/ /other",
         "mirror -y /app @backups//",
@@ -80,6 +82,7 @@ fn check_advice(line: &str, wrong: &str, replacements: &[&str]) {
 fn advice_for_a_path_is_accepted() {
     check_advice("rm -r /app//a", "/app//a", &["/app/a"]);
     check_advice("find /app/", "/app/", &["/app"]);
+    check_advice("barrier remove /app/a/key/", "/app/a/key/", &["/app/a/key"]);
     check_advice("create -s /app//a/ x", "/app//a/", &["/app/a/"]);
     check_advice("create -s // x", "//", &["/"]);
     check_advice("create @out/", "@out/", &["/@out"]);
