@@ -148,8 +148,8 @@ impl<'a> ProblemEntry<'a> {
 const TARGET: &str = "zookeeper_blocking::recipes::problem";
 
 const LIMIT_MESSAGE: &str = ". Further problems of this kind that begin in the next minutes are \
-    not logged, not even later. To find them, check `problem` or `failure` of each recipe, or fix \
-    the logged problems and restart the program";
+    not logged, not even later. To find them, check `problem` or `failure` where a recipe has \
+    them, or fix the logged problems and restart the program";
 
 /// Longer than the 40 s to which servers limit other clients' sessions by default.
 const MIN_LONG_WAIT: Duration = Duration::from_secs(60);
