@@ -4,7 +4,7 @@ use std::thread;
 
 use zookeeper_blocking::recipes::{LockingQueue, queue::HeldItem};
 use zookeeper_blocking::testing::Direction;
-use zookeeper_blocking::{Acl, Client, Permissions, Transaction, Version};
+use zookeeper_blocking::{Acl, Client, Error, Permissions, Transaction, Version};
 
 use super::env::{TestEnv, children, ms, patience};
 use crate::in_virtual_time;
@@ -75,6 +75,30 @@ fn former_holder_of_an_item_neither_commits_nor_ends_the_next_hold() {
                 assert!(children(&env, "/queue/taken").is_empty());
             });
         }
+    }
+}
+
+/// The check of a large item's hold comes after the caller's operations, which may fail first.
+#[test]
+fn former_holder_that_has_never_polled_gets_its_loss_and_not_a_conflict() {
+    let ends: [fn(HeldItem) -> Error; 2] = [
+        |item| item.transaction().create("/result", "").commit().unwrap_err(),
+        |item| item.consume_with(Transaction::new().create("/result", "")).unwrap_err(),
+    ];
+    for (len, end) in [1, 100_000].into_iter().flat_map(|len| ends.map(|end| (len, end))) {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let [queue, other] =
+                [(); 2].map(|()| LockingQueue::new(&env.client(), "/queue").unwrap());
+            queue.put(vec![0; len]).expect("put");
+            let former = queue.get().expect("free");
+            break_hold(&env, &former);
+            let next = other.get().expect("free again");
+            next.transaction().create("/result", "").commit().expect("held");
+            thread::sleep(ms(100));
+            let error = end(former);
+            assert!(error.is_lost(), "{len} bytes: {error}");
+        });
     }
 }
 
