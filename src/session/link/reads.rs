@@ -42,6 +42,7 @@ impl<T, W> Link<T, W> {
             self.out.close();
         }
         let read = *sent.read.insert(ReadId::of(sent.op, frame));
+        self.plain_read_count += 1;
         let estimate = match origin {
             Origin::SampledBatch(estimate) => Some(estimate),
             _ if self.known_sizes.is_empty() => None,
@@ -115,6 +116,7 @@ impl<T, W> Link<T, W> {
             return self.read_window.on_other_reply(now);
         }
         self.unmeasured_count -= usize::from(sent.kind == SentKind::Unmeasured);
+        self.plain_read_count -= usize::from(sent.read.is_some());
         // A client that reads one node at a time has no use for sizes.
         let keeps_sizes = self.read_window.in_flight() > 1 || !self.known_sizes.is_empty();
         if let Some(read) = sent.read.filter(|_| keeps_sizes) {

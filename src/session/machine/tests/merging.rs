@@ -222,6 +222,27 @@ fn read_does_not_wait_for_the_write_or_the_sync_before_it() {
 }
 
 #[test]
+fn list_of_a_contender_does_not_wait_for_its_watches_or_its_writes() {
+    let next_holder = |fixture: &mut Fixture| {
+        fixture.arm(OpCode::GetData, WatchKind::Data, "/own", 1);
+        fixture.arm(OpCode::GetData, WatchKind::Data, "/predecessor", 2);
+    };
+    let after_a_drop = |fixture: &mut Fixture| {
+        fixture.request(OpCode::Delete, 1, None);
+        fixture.request(OpCode::Create2, 2, None);
+    };
+    for begin in [next_holder, after_a_drop] {
+        let mut fixture = Fixture::merging();
+        fixture.read_first(0);
+        begin(&mut fixture);
+        fixture.request(OpCode::GetChildren, 3, None);
+        assert_eq!(fixture.wrote_ops()[2..], [OpCode::GetChildren.raw()]);
+        fixture.get(4);
+        assert!(fixture.wrote().is_empty());
+    }
+}
+
+#[test]
 fn no_result_of_a_broken_reply_is_used() {
     let mut fixture = Fixture::merging();
     (1..=3).for_each(|token| fixture.get(token));
