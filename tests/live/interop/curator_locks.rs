@@ -149,7 +149,7 @@ fn curator_and_a_lock_of_the_default_style_wait_for_each_other() {
     assert_eq!(java.ask("a", &["try", "10000"]), "true");
     assert!(kazoos.try_acquire().expect("answered").is_none(), "ours sees Curator's");
     let waiting = wait_for(&kazoos);
-    env.await_nodes(2);
+    env.await_places(2);
     assert_eq!(java.ask("a", &["release"]), "done");
     waiting.join().expect("no panic").expect("not cancelled").release().expect("held");
 }

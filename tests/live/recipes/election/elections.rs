@@ -275,16 +275,12 @@ fn nodes_have_the_names_of_each_style_and_queue_together_with_locks() {
     let curator = candidate(&env, "curator").name_style(NameStyle::Curator);
     let first = curator.campaign().expect("free");
     assert!(first.path().contains("/_c_") && first.path().contains("-latch-"), "{first:?}");
-    // Behind Curator, a contender queues a second time, under a name with Curator's mark.
-    let await_marks = |count: usize| {
-        eventually("the contender has queued again", patience(), || {
-            env.nodes().iter().filter(|name| name.contains("-latch-")).count() == count
-        });
-    };
     let second = campaign(&candidate(&env, "kazoo"));
-    await_marks(2);
+    env.await_places(2);
     let lock = wait_for(&env.lock().identifier("lock"));
-    await_marks(3);
+    env.await_places(3);
+    let nodes = env.nodes();
+    assert!(nodes.iter().all(|name| name.contains("-latch-")), "{nodes:?}");
     assert_eq!(names(&curator), ["curator", "kazoo", "lock"]);
     assert!(curator.try_campaign().expect("answered").is_none());
     first.resign().expect("held");

@@ -283,9 +283,9 @@ fn downgrade_lets_readers_in_but_no_writer_in_between() {
         let writer = write(&one).name_style(style).identifier("we");
         let writing = writer.acquire().expect("free");
         let second = wait_write(&write(&two));
-        env.await_nodes(2);
+        env.await_places(2);
         let late = wait_read(&read(&two));
-        env.await_nodes(3);
+        env.await_places(3);
         let (fence, number) = (writing.fence(), sequence(writing.path()));
         let reading = writer.downgrade(writing).expect("held");
         assert_eq!((reading.fence(), sequence(reading.path())), (fence, number));
@@ -305,7 +305,7 @@ fn downgrade_lets_readers_in_but_no_writer_in_between() {
         // With readers only behind it, they come in at once.
         let writing = write(&one).name_style(style).acquire().expect("free");
         let late = wait_read(&read(&two));
-        env.await_nodes(2);
+        env.await_places(2);
         let reading = write(&one).name_style(style).downgrade(writing).expect("held");
         late.join().expect("no panic").release().expect("held");
         reading.release().expect("held");
