@@ -122,12 +122,15 @@ fn mirror_writes_but_deletes_nothing_by_an_export_in_doubt() {
 
 /// Returns a shell for a server without persistent watches, and a proxy before that server. Locks
 /// change /app/locks during the next read through the proxy.
+///
+/// The lock is taken before a reply. A request may be on the connection that the server closes after
+/// refusing the watch, and the read would then go on without waiting for the lock.
 fn with_lock_during_the_read(ensemble: &Ensemble) -> (Terminal, Proxy) {
     let terminal = Terminal::on(ensemble.connect_string());
     terminal.shows("$ zkctl set -c /app/colour blue; zkctl set -c /app/locks ''");
     let proxy = Proxy::start(ensemble.connect_string().parse().expect("one address"));
     let mut holder = terminal.command("zkctl lock /app/locks -- true");
-    proxy.before(Way::ToServer, Pick::Op(op::GET_CHILDREN), 1, move || {
+    proxy.before(Way::ToClient, Pick::Op(op::GET_CHILDREN), 1, move || {
         assert!(holder.output().expect("a shell").status.success());
     });
     (terminal, proxy)
@@ -210,7 +213,7 @@ fn item_that_moves_on_an_old_server_is_not_lost_silently() {
         let connect = proxy.connect_string();
         let mut mover = terminal
             .command(r"printf 'rm /app/z/1/2/item\ncreate /app/a/item the-job\n' | zkctl txn");
-        proxy.before(Way::ToServer, Pick::Op(op::GET_DATA), reads_before, move || {
+        proxy.before(Way::ToClient, Pick::Op(op::GET_DATA), reads_before, move || {
             assert!(mover.output().expect("a shell").status.success());
         });
         let copy = format!(
