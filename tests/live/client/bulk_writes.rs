@@ -2,6 +2,7 @@
 //! order of the operations.
 
 use std::collections::BTreeMap;
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use zookeeper_blocking::{
@@ -9,9 +10,10 @@ use zookeeper_blocking::{
     Version, WhenFull, op,
 };
 
-use crate::fixtures::clients::{await_state, builder, client, doomed, expire, through};
+use crate::fixtures::clients::{await_state, builder, client, doomed, expire, patience, through};
 use crate::support::proxy::{Act, Pick, Proxy, Way};
 use crate::support::server::fresh_chroot;
+use crate::support::wait::eventually;
 use crate::support::wire::op as opcode;
 use crate::support::world;
 
@@ -235,14 +237,22 @@ fn operations_of_an_expired_session_do_not_continue_in_the_next() {
     let (zk, session) = doomed(|| through(&proxy, &chroot));
     let states = zk.subscribe().expect("not closed");
     let pinned = zk.session().expect("connected");
-    proxy.once(Way::ToClient, Pick::Op(opcode::MULTI), 3, Act::Hold);
+    // `Act::Hold` could also catch the second reply, if the proxy has not passed it on yet.
+    let ((reach, reached), (resume, resumed)) = (channel(), channel::<()>());
+    proxy.before(Way::ToClient, Pick::Op(opcode::MULTI), 3, move || {
+        reach.send(()).expect("the test waits");
+        let _ = resumed.recv();
+    });
+    let answered = || zk.stats().operations["commit"].ok;
+    let earlier = answered();
     let results = std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
             pinned.write_many(creates(20_000).map(|create| create.mode(CreateMode::Ephemeral)))
         });
-        proxy.wait_caught(1);
+        reached.recv_timeout(patience()).expect("a third reply");
+        eventually("the client has two replies", patience(), || answered() == earlier + 2);
         expire(&proxy, chroot.server(), &session);
-        proxy.release(Way::ToClient);
+        drop(resume);
         writing.join().expect("no panic")
     });
     await_state(&states, SessionState::Expired);
