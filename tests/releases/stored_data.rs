@@ -109,7 +109,7 @@ fn plain_queues(zk: &Client) -> Result<()> {
     }
     assert_eq!(ids.count()?, 0);
 
-    // The step that `guide::upgrading` gives for the shards of a `QueueSharder`.
+    // The step that `guide::upgrading_older` gives for the shards of a `QueueSharder`.
     let mut shards = zk.get_children("/queues/shards")?;
     shards.retain(|name| name.starts_with("queue-"));
     assert_eq!(shards.len(), 1);
