@@ -3,8 +3,9 @@
 use std::time::Instant;
 
 use crate::client::Client;
-use crate::client::call::pending::{self, WaitOutcome, wait};
+use crate::client::call::pending::{self, WaitOutcome};
 use crate::client::call::submit::check_len;
+use crate::deadline::Deadline;
 use crate::error::{At, Error, Result, describe_refused_scheme};
 use crate::io::command::Command;
 use crate::io::handoff::completion::Completion;
@@ -31,10 +32,12 @@ impl Client {
         let completion = |_| Completion::slot(&slot);
         let scheme = scheme.into();
         let deadline = self.queue_auth(scheme.clone(), credential.into(), false, completion)?;
-        match wait(&slot, deadline, Instant::now(), self.shared()) {
-            WaitOutcome::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
-            WaitOutcome::Forked => Err(Error::Forked { at: At::new(ADD_AUTH, "") }),
-        }
+        self.new_call(ADD_AUTH, "").until(Deadline(deadline)).run(|call| {
+            match call.wait_for_reply(&self.scope, &slot, Instant::now(), false)? {
+                WaitOutcome::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
+                WaitOutcome::Forked => Err(Error::Forked { at: call.at() }),
+            }
+        })
     }
 
     /// Adds credentials like [`add_auth`](Self::add_auth), but does not wait. Calls `done` on the

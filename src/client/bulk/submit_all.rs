@@ -188,7 +188,7 @@ impl Client {
         let reads = paths.into_iter().map(|path| op::GetData::new(path.as_ref().to_owned()));
         let progress = CallProgress::default();
         let call = self.new_call("get_many", "").bulk().resume(&progress);
-        self.submit_batches(&call, reads).map(PendingAll::wait)
+        call.wait_all(self.submit_batches(&call, reads)?)
     }
 
     /// Appends the frame of `op`, unless it is a multi request without operations.

@@ -14,7 +14,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::testing::Direction;
 use zookeeper_blocking::{
-    Applied, CancellationToken, Client, CreateMode, RecipeError, Result, Version,
+    Applied, CancellationToken, Client, CreateMode, RecipeError, Result, Version, op,
 };
 
 use super::env::{
@@ -122,6 +122,10 @@ fn waits_fail_although_they_could_succeed_and_steps_work() {
         Counter::<i64>::new(&zk, "/count").unwrap().add(1).expect("a step");
         zk.transaction().set_data("/count", "2", Version::Any).commit().expect("a step");
         assert_eq!(zk.get_data("/count").expect("a step").0, b"2");
+        assert_eq!(*Configuration::<u32>::open(&zk, "/count", from_text).expect("a step").get(), 2);
+        assert!(zk.get_many(["/count"]).expect("a step")[0].is_ok());
+        assert!(zk.write_many([op::Delete::new("/count")])[0].is_ok());
+        zk.add_auth("digest", "ann:a long enough secret").expect("a step");
         assert_eq!(items(&env, "/jobs"), ["2"]);
     });
 }
@@ -134,7 +138,12 @@ fn steps_end_in_an_outage() {
         let consumer = LockingQueue::new(&zk, "/jobs").unwrap().consumer(|_| Err("no")).start();
         env.zk.members().iter().for_each(|member| member.stop().expect("runs"));
         eventually("the outage", patience(), || !zk.state().is_connected());
-        let steps: [Call; 5] = [
+        let steps: [Call; 10] = [
+            |zk| zk.get_many(["/a", "/b"]).map(drop),
+            |zk| zk.write_many([op::Delete::new("/a")]).remove(0).map(drop),
+            |zk| zk.add_auth("digest", "ann:a long enough secret"),
+            |zk| zk.delete_recursive("/a").map(drop),
+            |zk| Configuration::<u32>::open(zk, "/a", from_text).map(drop),
             |zk| zk.get_data("/a").map(drop),
             |zk| zk.transaction().create("/a", "").commit().map(drop),
             |zk| zk.ensure_path("/a/b"),
