@@ -1,15 +1,13 @@
 //! Calls of recipes that time out while their request is in flight. They throttle the client's other
 //! calls of recipes, and must not wake the threads that cannot go on.
 
-use std::fs;
-use std::path::PathBuf;
-use std::sync::mpsc;
-use std::thread::{self, JoinHandle};
+use std::thread;
 
 use zookeeper_blocking::recipes::{Barrier, Lock};
 use zookeeper_blocking::{Client, Error, Result};
 
-use super::env::{HOUR, PROMPTLY, TestEnv, assert_late, lock, ms, patience, promptly};
+use super::env::{HOUR, PROMPTLY, TestEnv, assert_late, lock, ms, patience};
+use super::waiter::Waiter;
 use crate::in_virtual_time;
 use crate::support::proxy::{Proxy, Way};
 use crate::support::wait::eventually;
@@ -20,36 +18,6 @@ const MAX_ABANDONED: usize = 16;
 
 /// The kernel may count a thread's last sleep only after another thread has taken its turn.
 const MAX_LATE_SLEEPS: u64 = 2;
-
-/// A thread whose sleeps can be counted while it waits.
-struct Waiter<T> {
-    thread: JoinHandle<T>,
-    status: PathBuf,
-}
-
-impl<T: Send + 'static> Waiter<T> {
-    /// Returns when `wait` has had the time to send its requests.
-    fn start(wait: impl FnOnce() -> T + Send + 'static) -> Self {
-        let (sender, directory) = mpsc::channel();
-        let thread = thread::spawn(move || {
-            sender.send(fs::canonicalize("/proc/thread-self").expect("Linux")).expect("awaited");
-            wait()
-        });
-        thread::sleep(PROMPTLY);
-        Self { thread, status: directory.recv().expect("sent").join("status") }
-    }
-
-    fn sleeps(&self) -> u64 {
-        let status = fs::read_to_string(&self.status).expect("the thread still waits");
-        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
-        count.expect("listed").trim().parse().expect("a number")
-    }
-
-    #[track_caller]
-    fn result(self) -> T {
-        promptly("the waiting call", || self.thread.join().expect("no panic"))
-    }
-}
 
 /// A client whose replies can be held for long without a disconnect.
 struct SlowClient {

@@ -27,6 +27,7 @@ mod round_trips;
 mod silence;
 mod tokens;
 mod value;
+mod waiter;
 mod waits;
 mod warnings;
 mod watch;

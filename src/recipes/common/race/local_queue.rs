@@ -4,9 +4,13 @@
 //! user's code, which may be slow or may update the same value. So nobody waits for a call that has
 //! been in such code for [`MAX_USER_CODE_TIME`], plus twice the time of its previous run. Without
 //! that addition, the newest of several slow updates would always win.
+//!
+//! Only the first waiting call checks for such a stall, and wakes the next one when it stops
+//! waiting. So the cost of a write does not grow with the number of threads that wait.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -25,6 +29,7 @@ pub(crate) struct LocalQueue {
 struct QueuedCall {
     since: Instant,
     waiters: Waiters,
+    is_waiting: AtomicBool,
     /// When the user's code, which is running, counts as stalled.
     stalls_at: Mutex<Option<Instant>>,
 }
@@ -51,12 +56,20 @@ impl LocalQueue {
     /// Adds a call that began at `since`, ahead of all newer calls. A newer call pauses longer for
     /// starving calls, so it must not hold up the starving calls of its own client.
     pub(crate) fn join(&self, since: Instant) -> Ticket<'_> {
-        let own = QueuedCall { since, waiters: Waiters::default(), stalls_at: Mutex::default() };
-        let own = Arc::new(own);
+        let own = Arc::new(QueuedCall {
+            since,
+            waiters: Waiters::default(),
+            is_waiting: AtomicBool::new(false),
+            stalls_at: Mutex::default(),
+        });
         let mut calls = self.calls.lock();
         let position = calls.partition_point(|other| other.since <= since);
         calls.insert(position, own.clone());
         Ticket { queue: self, own, last_run_time: Duration::ZERO }
+    }
+
+    fn first_waiting(&self) -> Option<Arc<QueuedCall>> {
+        self.calls.lock().iter().find(|it| it.is_waiting.load(Ordering::SeqCst)).cloned()
     }
 }
 
@@ -78,16 +91,31 @@ impl Ticket<'_> {
     }
 
     fn wait_and_poll(&self, interval: Duration, call: &Call<'_>) -> Result<Waited> {
-        let may_write = || match self.queue.calls.lock().front() {
-            Some(first) if !Arc::ptr_eq(first, &self.own) && !first.has_stalled() => None,
-            _ => Some(()),
-        };
-        let mut waited = Waited::No;
-        while may_write().is_none() {
-            call.sleep(&[&self.own.waiters], Deadline::after(interval), may_write)?;
-            waited = Waited::Yes;
+        if self.may_write() {
+            return Ok(Waited::No);
         }
-        Ok(waited)
+        self.own.is_waiting.store(true, Ordering::SeqCst);
+        let waited = self.sleep_until_free(interval, call);
+        self.own.is_waiting.store(false, Ordering::SeqCst);
+        if let Some(next) = self.queue.first_waiting() {
+            next.waiters.wake_all();
+        }
+        waited.map(|()| Waited::Yes)
+    }
+
+    fn sleep_until_free(&self, interval: Duration, call: &Call<'_>) -> Result<()> {
+        let lists = [&self.own.waiters];
+        let is_next = || self.queue.first_waiting().is_some_and(|it| Arc::ptr_eq(&it, &self.own));
+        while !self.may_write() {
+            call.wait_for_condition(&lists, Deadline::NEVER, || self.may_write() || is_next())?;
+            call.wait_for_condition(&lists, Deadline::after(interval), || self.may_write())?;
+        }
+        Ok(())
+    }
+
+    fn may_write(&self) -> bool {
+        let calls = self.queue.calls.lock();
+        calls.front().is_none_or(|first| Arc::ptr_eq(first, &self.own) || first.has_stalled())
     }
 
     pub(super) fn run_user_code<T>(&mut self, code: impl FnOnce() -> T) -> T {
@@ -103,7 +131,9 @@ impl Ticket<'_> {
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
         let mut calls = self.queue.calls.lock();
-        calls.retain(|other| !Arc::ptr_eq(other, &self.own));
+        if let Some(position) = calls.iter().position(|other| Arc::ptr_eq(other, &self.own)) {
+            calls.remove(position);
+        }
         if let Some(first) = calls.front() {
             first.waiters.wake_all();
         }

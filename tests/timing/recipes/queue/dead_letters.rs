@@ -4,16 +4,12 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Instant;
 
-use zookeeper_blocking::recipes::LockingQueue;
 use zookeeper_blocking::recipes::queue::{Consumer, ConsumerError, ErrorMode};
 use zookeeper_blocking::{Acl, Client, Version, op};
 
 use super::env::{HOUR, PROMPTLY, TestEnv, await_children, items, ms, patience, promptly};
+use super::workers::queues;
 use crate::in_virtual_time;
-
-fn queues(client: &Client) -> [LockingQueue; 2] {
-    ["/jobs", "/dead"].map(|path| LockingQueue::new(client, path).expect("legal"))
-}
 
 /// Starts a consumer that fails for each item that begins with "bad". Returns the times of those
 /// failures, and the paths of the dead letters.

@@ -7,5 +7,6 @@ mod items_in_doubt;
 mod pools;
 mod returning_items;
 mod stale_names;
+mod workers;
 
-use super::env;
+use super::{env, waiter};

@@ -1,11 +1,16 @@
 //! The requests that the workers of a long locking queue send for each job.
 
-use zookeeper_blocking::recipes::LockingQueue;
+use std::thread;
+use std::time::Instant;
+
+use zookeeper_blocking::recipes::{Counter, LockingQueue};
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv};
+use super::waiter::Waiter;
+use super::workers::{queues, secs, with_jobs};
 use crate::in_virtual_time;
-use crate::support::proxy::Proxy;
+use crate::support::proxy::{Proxy, Way};
 
 /// Returns the handles of `count` sessions behind a proxy, for a queue whose items are numbered.
 fn workers(sim: Sim, count: usize) -> (Proxy, Vec<LockingQueue>) {
@@ -66,5 +71,40 @@ fn released_items_are_served_first_although_they_were_only_checked() {
             if number == 4 { item.release() } else { item.consume() }.expect("held");
         }
         assert_eq!(workers[1].get().expect("there").data(), b"4");
+    });
+}
+
+#[test]
+fn consumes_that_wait_for_one_counter_do_not_poll() {
+    const THREADS: usize = 12;
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("job", THREADS)]);
+        let proxy = env.proxy();
+        let client = env.through(&proxy).session_timeout(HOUR).connect().expect("serves");
+        let client = client.with_timeout(HOUR);
+        let counter = Counter::<i64>::new(&client, "/count").expect("legal");
+        counter.set(0).expect("set");
+        let items = queues(&client)[0].get_many(THREADS).expect("free");
+        // All consumes conflict at first, and then take 4 s each, one after the other.
+        proxy.delay(Way::ToClient, secs(2));
+        let start = Instant::now() + secs(20);
+        let consumes = Vec::from_iter(items.into_iter().map(|item| {
+            item.add_to_counter(&counter, 1).expect("legal");
+            Waiter::start(move || {
+                thread::sleep(start - Instant::now());
+                item.consume().expect("held");
+                thread::sleep(HOUR);
+            })
+        }));
+        thread::sleep(start + secs(6) - Instant::now());
+        let sleeps = || consumes.iter().map(Waiter::sleeps).collect::<Vec<_>>();
+        let before = sleeps();
+        thread::sleep(secs(10));
+        // Only the next in line checks every 50 ms whether the first has stalled.
+        let polling =
+            sleeps().into_iter().zip(before).filter(|(after, before)| after - before > 40);
+        assert!(polling.count() <= 4);
+        thread::sleep(secs(60));
+        assert_eq!(counter.get().expect("read"), THREADS as i64);
     });
 }
