@@ -1,5 +1,4 @@
-//! When a consumer retries the items that have failed. This file sends no requests, and reads no
-//! clock.
+//! When a consumer retries the items that have failed. This file sends no requests.
 //!
 //! **A failed item is due when both its own backoff and the consumer's backoff have ended.** Only a
 //! failed retry extends the consumer's backoff, so other failures cannot hold a due item back. The
@@ -12,7 +11,10 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use crate::recipes::common::worker::FAILURE_BACKOFF;
+use crate::recipes::queue::calls::taker::SkipPolicy;
 use crate::recipes::queue::layout::kind::QueueEntry;
 
 /// Identifies an item under all its names. Items with the same content and id have the same key.
@@ -242,6 +244,24 @@ impl Retries {
 
     fn with_backoff(&self, entry: &QueueEntry) -> Option<FailedItem> {
         self.items.get(self.names.get(&entry.name)?).copied().filter(|it| !it.backoff.is_zero())
+    }
+}
+
+impl SkipPolicy for Mutex<Retries> {
+    fn plan(&self, free: &mut dyn Iterator<Item = &QueueEntry>, max: usize) -> Option<Instant> {
+        self.lock().plan(free, max, Instant::now())
+    }
+
+    fn skips(&self, entry: &QueueEntry) -> bool {
+        self.lock().skips(entry)
+    }
+
+    fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize) {
+        let mut retries = self.lock();
+        if !retries.is_empty() {
+            retries.forget_surplus(queue_len);
+            retries.note_name(&entry.name, ItemKey::of_content(entry, payload));
+        }
     }
 }
 
