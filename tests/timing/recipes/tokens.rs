@@ -348,3 +348,28 @@ fn detach_waits_until_a_cancelled_wait_has_removed_its_node() {
         assert!(waiter.join().expect("no panic").is_err());
     });
 }
+
+#[test]
+fn only_the_queues_own_token_spares_the_calls_of_a_plain_handler() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let stop = CancellationToken::new();
+        let zk = env.client().with_cancellation(&stop);
+        let jobs = Queue::new(&zk, "/jobs").expect("legal");
+        jobs.put_many(["1", "2"]).expect("put");
+        let (report, reports) = channel();
+        let consumer = jobs.consumer(move |_| -> Result<()> {
+            let job_token = CancellationToken::new();
+            job_token.cancel();
+            stop.cancel();
+            let guard = Lock::new(&zk, "/a")?.acquire()?;
+            let error = Lock::new(&zk.with_cancellation(&job_token), "/b")?.acquire().unwrap_err();
+            report.send((guard.should_stop(), error.recipe().cloned())).expect("the test reads");
+            Ok(())
+        });
+        let consumer = consumer.start().expect("a thread");
+        assert_eq!(reports.recv_timeout(patience()), Ok((true, Some(RecipeError::Cancelled))));
+        consumer.close().expect("ended");
+        assert_eq!(jobs.count().expect("answered"), 1);
+    });
+}

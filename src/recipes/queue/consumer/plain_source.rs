@@ -39,9 +39,11 @@ impl ItemSource<Item> for PlainSource {
         self.items.take_in_call(max, WhenEmpty::Wait, Some(&self.pool.retries), call)
     }
 
-    /// The item has left the queue, so its handler runs even if the consumer is stopping.
+    /// The item has left the queue, so its handler runs even if the consumer is stopping, and the
+    /// queue's tokens must not fail the handler's calls.
     fn process(&self, item: Item, thread: &mut PoolThread<'_, Item>) {
-        if let Err(failure) = thread.call_handler(&item) {
+        let tokens = &self.items.target.client.scope().tokens;
+        if let Err(failure) = tokens.suspend_during(|| thread.call_handler(&item)) {
             let node = self.items.target.below(&item.name);
             thread.report(&ConsumerError::Handler { node, source: failure.into_error() });
         }
