@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::client::cancellation::take_seen_cancel;
+use crate::client::cancellation::take_seen_stop;
 use crate::error::{Applied, Error, RecipeError};
 use crate::logging::client_log;
 use crate::path;
@@ -71,7 +71,7 @@ impl<I> Pool<I> {
 impl<I> PoolThread<'_, I> {
     pub(super) fn call_handler(&mut self, item: &I) -> Result<(), HandlerFailure> {
         // What this thread has seen before does not concern the handler.
-        take_seen_cancel();
+        take_seen_stop();
         match self.worker.run_user_code(|| (self.handler)(item)) {
             Ok(result) => result.map_err(HandlerFailure::Error),
             Err(_) => Err(HandlerFailure::Panic),

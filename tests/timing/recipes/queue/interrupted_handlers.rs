@@ -2,11 +2,12 @@
 
 use std::error::Error;
 use std::sync::mpsc::channel;
+use std::time::Duration;
 use std::{panic, thread};
 
 use zookeeper_blocking::recipes::queue::{ErrorMode, HeldItem};
-use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue};
-use zookeeper_blocking::{CancellationToken, Client, Transaction};
+use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue, Semaphore};
+use zookeeper_blocking::{CancellationToken, Client, Result, Transaction};
 
 use super::env::{HOUR, TestEnv, children, items, ms, patience, promptly};
 use crate::in_virtual_time;
@@ -164,5 +165,65 @@ fn item_stays_if_its_handler_breaks_off_at_a_silence_that_the_session_survives()
         assert_eq!(reports.recv_timeout(HOUR), Ok(Some(2)));
         assert_eq!(zk.session_id(), session);
         promptly("the close", || consumer.close()).expect("ended");
+    });
+}
+
+/// Runs a job of 30 s. After 2 s the server is down for 17 s, which the session survives but its
+/// guards do not. `work` returns whether it has finished the job, and that must happen exactly once.
+#[track_caller]
+fn assert_finished_once_in_an_outage(work: fn(&Client, &HeldItem) -> Result<bool>) {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let zk = env.client();
+        let jobs = LockingQueue::new(&zk, "/jobs").expect("legal");
+        jobs.put("1").expect("put");
+        let (report, reports) = channel();
+        let handler = move |item: &HeldItem| work(&zk, item).map(|it| report.send(it).unwrap());
+        let _consumer = jobs.consumer(handler).start().expect("a thread");
+        thread::sleep(ms(2_000));
+        env.zk.members()[0].stop().expect("runs");
+        thread::sleep(ms(17_000));
+        env.zk.members()[0].restart().expect("stopped");
+        thread::sleep(2 * patience());
+        assert_eq!(reports.try_iter().filter(|is_finished| *is_finished).count(), 1);
+        assert!(items(&env, "/jobs").is_empty());
+    });
+}
+
+const JOB_TIME: Duration = ms(30_000);
+
+#[test]
+fn job_runs_again_if_its_handler_stops_because_a_guard_or_the_session_is_lost() {
+    assert_finished_once_in_an_outage(|zk, _| {
+        Ok(!Lock::new(zk, "/lock")?.acquire()?.wait_stop(JOB_TIME))
+    });
+    assert_finished_once_in_an_outage(|zk, _| {
+        Ok(Semaphore::new(zk, "/slots", 2)?.acquire()?.wait_lost(JOB_TIME).is_none())
+    });
+    assert_finished_once_in_an_outage(|zk, _| Ok(zk.session()?.wait_lost(JOB_TIME).is_none()));
+    assert_finished_once_in_an_outage(|zk, _| {
+        let session = zk.session()?;
+        Ok((0..30).all(|_| {
+            thread::sleep(JOB_TIME / 30);
+            session.is_sure()
+        }))
+    });
+}
+
+#[test]
+fn job_runs_once_if_its_handler_never_asks_its_guard_or_finishes_anyway() {
+    assert_finished_once_in_an_outage(|zk, _| {
+        let guard = Lock::new(zk, "/lock")?.acquire()?;
+        thread::sleep(JOB_TIME);
+        let _ = guard.release();
+        Lock::new(zk, "/lock")?.acquire()?.release()?;
+        Ok(true)
+    });
+    assert_finished_once_in_an_outage(|zk, item| {
+        let guard = Lock::new(zk, "/lock")?.acquire()?;
+        thread::sleep(JOB_TIME);
+        assert!(!guard.is_held());
+        item.add_to_consume(Transaction::new());
+        Ok(true)
     });
 }
