@@ -4,9 +4,9 @@
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::LockingQueue;
 use zookeeper_blocking::recipes::queue::{ConsumerError, Item, QueueKind};
-use zookeeper_blocking::{Acl, Client, Code, Error};
+use zookeeper_blocking::recipes::{LockingQueue, Queue};
+use zookeeper_blocking::{Acl, Client, Code, CreateMode, Error};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::{TestEnv, assert_code};
@@ -59,6 +59,35 @@ fn moved_item_keeps_its_priority_time_or_id() {
         assert_eq!((data, priority, due, id), (&item.data, &item.priority, &item.due, &item.id));
         assert_eq!(moved.delivery_count(), Some(1));
         assert_eq!(from.count().expect("answered"), 0);
+    }
+}
+
+#[test]
+fn items_that_share_a_node_have_no_count_even_after_the_others_are_gone() {
+    let env = TestEnv::new();
+    let client = env.client();
+    client.ensure_path("/jobs").expect("created");
+    // Curator's `putMulti` of "a", "b" and "c".
+    let node = b"\0\x01\0\x01\x01\0\0\0\x01a\x01\0\0\0\x01b\x01\0\0\0\x01c\x02";
+    let jobs = of_kind(&client, "/jobs", QueueKind::CuratorPriority);
+    let plain = Queue::new(&client, "/jobs").expect("legal").kind(QueueKind::CuratorPriority);
+    for is_taken in [false, true] {
+        client.create("/jobs/queue-", node, CreateMode::PersistentSequential).expect("created");
+        for job in [b"a", b"b"] {
+            if is_taken {
+                assert_eq!(plain.take().expect("there").data, job);
+            } else {
+                let item = jobs.get().expect("free");
+                assert_eq!((item.data(), item.delivery_count()), (&job[..], None));
+                item.consume().expect("held");
+            }
+        }
+        let last = jobs.get().expect("free");
+        assert_eq!((last.data(), last.delivery_count()), (&b"c"[..], None));
+        last.requeue().expect("held");
+        let requeued = jobs.get().expect("free");
+        assert_eq!(requeued.delivery_count(), Some(1));
+        requeued.consume().expect("held");
     }
 }
 
