@@ -116,14 +116,19 @@ impl PendingNode {
     /// Waits until the node exists, and creates its parents if they are missing. `None` if another
     /// client has the name.
     ///
-    /// If one of the extra operations was refused, the error has its index, and there is no node.
-    pub(crate) fn finish(self, target: &Target, call: &Call<'_>) -> Result<Option<NamedNode>> {
+    /// Also returns the results of the transaction, which are empty if its reply was lost. If one of
+    /// the extra operations was refused, the error has its index, and there is no node.
+    pub(crate) fn finish(
+        self,
+        target: &Target,
+        call: &Call<'_>,
+    ) -> Result<Option<(NamedNode, Vec<OpResult>)>> {
         let Self { mut node, extra_ops, mut pending } = self;
         let mut is_unsure = false;
         loop {
             match call.wait(pending) {
                 Ok(results) => match results.get(1).and_then(OpResult::stat) {
-                    Some(stat) => return node.confirm_owner(stat, call).map(Some),
+                    Some(stat) => return Ok(Some((node.confirm_owner(stat, call)?, results))),
                     None => is_unsure = true,
                 },
                 Err(Error::Transaction { index: 0, code: Code::NodeExists, .. }) => {
@@ -132,7 +137,7 @@ impl PendingNode {
                         return Ok(None);
                     }
                     node = match node.find_after_lost_reply(call)? {
-                        SearchResult::Exists(node) => return Ok(node),
+                        SearchResult::Exists(node) => return Ok(node.map(|it| (it, Vec::new()))),
                         SearchResult::Missing(node) => node,
                     };
                 }

@@ -19,6 +19,7 @@ use crate::recipes::common::worker::WorkerContext;
 use crate::recipes::queue::consumer::dispatch::Dispatcher;
 use crate::recipes::queue::consumer::error::ConsumerError;
 use crate::recipes::queue::consumer::retries::Retries;
+use crate::recipes::queue::layout::deliveries::Refunds;
 
 pub(super) type HandlerError = Box<dyn StdError + Send + Sync>;
 pub(super) type HandlerFn<I> = Box<dyn FnMut(&I) -> Result<(), HandlerError> + Send>;
@@ -33,6 +34,7 @@ pub(crate) struct Pool<I> {
     pub(super) on_error: Option<Mutex<OnErrorFn>>,
     pub(super) problem_log: ProblemLog,
     pub(super) stop: Arc<StopRequest>,
+    pub(super) refunds: Arc<Refunds>,
     pub(super) retries: Mutex<Retries>,
     pub(super) dispatcher: Dispatcher<I>,
 }

@@ -111,7 +111,8 @@ fn close_ends_the_backoff_of_a_failed_item() {
         assert!(failures.iter().nth(11).is_some());
         promptly("the close", || consumer.close()).expect("ended");
         let item = queues(&client)[0].try_get().expect("serves").expect("released");
-        assert_eq!(item.delivery_count(), Some(13));
+        // The stop may have caused the last failure, so it does not count.
+        assert_eq!(item.delivery_count(), Some(12));
     });
 }
 

@@ -7,6 +7,7 @@ mod items_in_doubt;
 mod pools;
 mod returning_items;
 mod stale_names;
+mod stops;
 mod workers;
 
 use super::{env, waiter};
