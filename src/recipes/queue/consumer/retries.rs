@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::recipes::common::worker::FAILURE_BACKOFF;
-use crate::recipes::queue::calls::taker::SkipPolicy;
+use crate::recipes::queue::calls::taker::{ReadItem, SkipPolicy};
 use crate::recipes::queue::layout::kind::QueueEntry;
 
 /// Identifies an item under all its names. Items with the same content and id have the same key.
@@ -256,11 +256,11 @@ impl SkipPolicy for Mutex<Retries> {
         self.lock().skips(entry)
     }
 
-    fn note_content(&self, entry: &QueueEntry, payload: &[u8], queue_len: usize) {
+    fn note_read(&self, item: &ReadItem<'_>, queue_len: usize) {
         let mut retries = self.lock();
         if !retries.is_empty() {
             retries.forget_surplus(queue_len);
-            retries.note_name(&entry.name, ItemKey::of_content(entry, payload));
+            retries.note_name(&item.entry.name, ItemKey::of_content(item.entry, item.payload));
         }
     }
 }

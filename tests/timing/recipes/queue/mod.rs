@@ -1,6 +1,7 @@
 //! Queues and their consumers.
 
 mod basics;
+mod crashes;
 mod dead_letters;
 mod interrupted_handlers;
 mod items_in_doubt;
