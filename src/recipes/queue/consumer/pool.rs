@@ -28,6 +28,7 @@ pub(super) type OnErrorFn = Box<dyn FnMut(&ConsumerError) + Send>;
 /// The state that the threads of a consumer share.
 pub(crate) struct Pool<I> {
     pub(super) target: Target,
+    pub(super) threads: usize,
     /// The parent of the items.
     pub(super) items_path: Arc<str>,
     /// Without this callback, errors are logged.

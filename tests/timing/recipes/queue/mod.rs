@@ -1,5 +1,6 @@
 //! Queues and their consumers.
 
+mod backoffs;
 mod basics;
 mod crashes;
 mod dead_letters;
