@@ -35,7 +35,8 @@ impl ConsumedQueue<Item> for ItemStore {
 }
 
 impl ItemSource<Item> for PlainSource {
-    fn next_batch(&self, max: usize, call: &Call<'_>) -> Result<Vec<Item>> {
+    fn next_batch(&self, call: &Call<'_>) -> Result<Vec<Item>> {
+        let max = self.pool.dispatcher.capacity();
         self.items.take_in_call(max, WhenEmpty::Wait, Some(&self.pool.retries), call)
     }
 

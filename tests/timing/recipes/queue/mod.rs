@@ -4,6 +4,7 @@ mod backoffs;
 mod basics;
 mod crashes;
 mod dead_letters;
+mod deferrals;
 mod interrupted_handlers;
 mod items_in_doubt;
 mod pools;
