@@ -12,7 +12,7 @@ use super::workers::queues;
 use crate::in_virtual_time;
 
 /// Starts a consumer that fails for each item that begins with "bad". Returns the times of those
-/// failures, and the paths of the dead letters.
+/// failures, and the reports of the dead letters.
 fn failing(
     client: &Client,
     max_deliveries: u32,
@@ -28,8 +28,8 @@ fn failing(
         Err("no")
     });
     let consumer = consumer.dead_letter_queue(&dead, max_deliveries).on_error(move |error| {
-        if let ConsumerError::DeadLetter { node, .. } = error {
-            note_move.send(node.clone()).expect("the test reads");
+        if let ConsumerError::DeadLetter { .. } = error {
+            note_move.send(error.to_string()).expect("the test reads");
         }
     });
     (consumer.start().expect("a thread"), failures, moves)
@@ -58,7 +58,8 @@ fn failures_count_across_consumers_with_one_backoff_and_one_report() {
 
 #[test]
 fn item_whose_holders_have_died_moves_without_a_call_of_the_handler() {
-    for (deaths, calls) in [(2, 1), (3, 0)] {
+    for (deaths, calls, cause) in [(2, 1, ": its handler failed: no"), (3, 0, ": its process died")]
+    {
         in_virtual_time(|sim| {
             let env = TestEnv::new(sim);
             queues(&env.client())[0].put("bad").expect("put");
@@ -68,7 +69,8 @@ fn item_whose_holders_have_died_moves_without_a_call_of_the_handler() {
                 env.zk.expire(worker.session_id()).expect("the session lives");
             }
             let (_consumer, failures, moves) = failing(&env.client(), 3);
-            assert!(moves.recv_timeout(patience()).expect("moved").starts_with("/jobs/entries/"));
+            let report = moves.recv_timeout(patience()).expect("moved");
+            assert!(report.starts_with("/jobs/entries/") && report.contains(cause), "{report}");
             assert_eq!(failures.try_iter().count(), calls);
             assert_eq!(items(&env, "/dead"), ["bad"]);
         });
