@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::health::Health;
+use crate::io::job_counters::JobStats;
 use crate::session::counters::{
     BUCKETS, OPERATIONS, OperationCounters, RequestOutcome, bucket_end_us,
 };
@@ -62,6 +63,8 @@ pub struct Stats {
     /// The tasks that wait for the event thread, mostly callbacks. If this number keeps growing, a
     /// callback blocks or is too slow.
     pub callbacks_waiting: usize,
+    /// The jobs of the client's queue consumers and pools.
+    pub jobs: JobStats,
 }
 
 /// Counts the finished requests of one type of operation. Each request counts under one
@@ -132,6 +135,7 @@ impl Client {
             in_flight: self.in_flight(),
             watches: self.watch_count(),
             callbacks_waiting: shared.events.len(),
+            jobs: shared.jobs.stats(),
         }
     }
 }

@@ -16,6 +16,8 @@ impl Stats {
     /// | `zookeeper_requests_in_flight` | gauge | | [`in_flight`](Self::in_flight) |
     /// | `zookeeper_watches` | gauge | | [`watches`](Self::watches) |
     /// | `zookeeper_callbacks_waiting` | gauge | | [`callbacks_waiting`](Self::callbacks_waiting) |
+    /// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | [`jobs`](Self::jobs) |
+    /// | `zookeeper_jobs_total` | counter | `outcome`: `succeeded`, `failed` or `dead` | [`jobs`](Self::jobs) |
     /// | `zookeeper_connects_total` | counter | | [`connects`](Self::connects) |
     /// | `zookeeper_disconnects_total` | counter | | [`disconnects`](Self::disconnects) |
     /// | `zookeeper_expiries_total` | counter | | [`expiries`](Self::expiries) |
@@ -30,7 +32,7 @@ impl Stats {
     /// | `zookeeper_request_duration_seconds` | histogram | `op` | [`Latency`](crate::Latency) |
     ///
     /// `op` is a key of [`operations`](Self::operations), and appears with its first request.
-    /// `outcome` is `ok`, `refused`, `failed`, `unknown` or `unsent`. If the client has a
+    /// A request's `outcome` is `ok`, `refused`, `failed`, `unknown` or `unsent`. If the client has a
     /// [name](crate::ClientBuilder::name), each metric also has the label `client`. No label
     /// contains a path or a session id.
     pub fn prometheus(&self) -> String {
@@ -50,6 +52,12 @@ impl Stats {
             );
             for stats in clients {
                 page.write_sample(name, stats, &[], value(stats));
+            }
+        }
+        page.write_header("jobs_total", "counter", "Jobs that succeeded, failed or are dead.");
+        for stats in clients {
+            for (outcome, count) in stats.jobs.by_outcome() {
+                page.write_sample("jobs_total", stats, &[("outcome", outcome.name())], count);
             }
         }
         page.write_header("requests_total", "counter", "Requests that have ended.");
@@ -132,6 +140,8 @@ const SCALAR_METRICS: &[ScalarMetric] = &[
     ("requests_in_flight", "Requests that have not ended.", |s| s.in_flight as f64),
     ("watches", "Watches that are set.", |s| s.watches as f64),
     ("callbacks_waiting", "Tasks that wait for the event thread.", |s| s.callbacks_waiting as f64),
+    ("jobs_running", "Handlers of queue consumers that are running.", |s| s.jobs.running as f64),
+    ("jobs_parked", "Jobs that are deferred or wait for a retry.", |s| s.jobs.parked as f64),
     ("connects_total", "Connections that were established.", |s| s.connects as f64),
     ("disconnects_total", "Established connections that ended.", |s| s.disconnects as f64),
     ("expiries_total", "Sessions that expired.", |s| s.expiries as f64),

@@ -4,7 +4,9 @@ use metrics::{
     Label, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 
-use crate::io::monitor::{Gauges, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent};
+use crate::io::monitor::{
+    Gauges, JobEvent, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent,
+};
 use crate::session::counters::{OPERATIONS, RequestOutcome};
 use crate::session::state::SessionState;
 
@@ -25,14 +27,16 @@ use crate::session::state::SessionState;
 /// | `zookeeper_recipe_changes_total` | counter | `recipe`, `change` | [changes of locks](RecipeEvent) |
 /// | `zookeeper_recipe_wait_seconds` | histogram | `recipe` | how long a lock was awaited, acquired or not |
 /// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long a lock was held |
+/// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | the consumers' [jobs](crate::JobStats) |
+/// | `zookeeper_jobs_total` | counter | `outcome` | [jobs](JobEvent) that succeeded, failed or are dead |
 ///
 /// Each series that the [alarms](crate::guide::monitoring#alarms) need exists as soon as the client
 /// has started, even during an outage: the metrics without labels, the requests with the outcome
-/// `unknown`, the durations of writes, and the change `lost`. The other series appear with their
+/// `unknown`, the durations of writes, the change `lost`, and the jobs. The other series appear with their
 /// first event.
 ///
-/// `zookeeper_ready`, `zookeeper_callbacks_waiting` and `zookeeper_losses_total` are updated once a
-/// second, also while a callback blocks. They and the first values come from no event. So pass this
+/// The gauges and `zookeeper_losses_total` are updated once a second, also while a callback
+/// blocks. They and the first values come from no event. So pass this
 /// monitor to the builder itself, or in an `Arc`, and not inside a monitor of your own.
 ///
 /// If the client has a [name](crate::ClientBuilder::name), each metric also has the label `client`.
@@ -91,6 +95,11 @@ impl Monitor for MetricsMonitor {
         histogram!(name, labels(event.client, &[recipe])).record(event.duration);
     }
 
+    fn job(&self, event: &JobEvent<'_>) {
+        let outcome = ("outcome", event.outcome.name());
+        counter!("zookeeper_jobs_total", labels(event.client, &[outcome])).increment(1);
+    }
+
     fn sampled_gauges(&self, client: Option<&str>, gauges: &Gauges) {
         // Repeated each time, because the program may install its recorder after the client has
         // started, and an exporter may remove idle series.
@@ -101,6 +110,12 @@ impl Monitor for MetricsMonitor {
         gauge!("zookeeper_callbacks_waiting", labels(client, &[]))
             .set(gauges.callbacks_waiting as f64);
         counter!("zookeeper_losses_total", labels(client, &[])).increment(gauges.new_losses);
+        gauge!("zookeeper_jobs_running", labels(client, &[])).set(gauges.jobs.running as f64);
+        gauge!("zookeeper_jobs_parked", labels(client, &[])).set(gauges.jobs.parked as f64);
+        for (outcome, _) in gauges.jobs.by_outcome() {
+            let labels = labels(client, &[("outcome", outcome.name())]);
+            counter!("zookeeper_jobs_total", labels).increment(0);
+        }
     }
 }
 
@@ -117,6 +132,9 @@ fn describe() {
     describe_counter!("zookeeper_recipe_changes_total", "Changes of locks and leaderships.");
     describe_histogram!("zookeeper_recipe_wait_seconds", "Time for which a lock was awaited.");
     describe_histogram!("zookeeper_recipe_hold_seconds", "Time for which a lock was held.");
+    describe_gauge!("zookeeper_jobs_running", "Handlers of queue consumers that are running.");
+    describe_gauge!("zookeeper_jobs_parked", "Jobs that are deferred or wait for a retry.");
+    describe_counter!("zookeeper_jobs_total", "Jobs that succeeded, failed or are dead.");
 }
 
 /// Creates the series that alarms need before their first event. Prometheus sees no increase in a

@@ -18,12 +18,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{Applied, Error};
+use crate::io::job_counters::{JobOutcome, JobStats};
 use crate::io::session_lease::Loss;
 use crate::session::counters::RequestOutcome;
 use crate::session::state::SessionState;
 
-/// Receives an event for each request, each state of the session, and each lock that is acquired,
-/// released or lost. Set it with [`ClientBuilder::monitor`](crate::ClientBuilder::monitor).
+/// Receives an event for each request, each state of the session, each job, and each lock that is
+/// acquired, released or lost. Set it with [`ClientBuilder::monitor`](crate::ClientBuilder::monitor).
 ///
 /// If you only need totals, you do not need a monitor: see [`Client::stats`](crate::Client::stats).
 /// The features `metrics` and `tracing` provide monitors for the crates of those names:
@@ -82,6 +83,12 @@ pub trait Monitor: Send + Sync + 'static {
         let _ = event;
     }
 
+    /// Called when a job of a queue's [`Consumer`](crate::recipes::queue::Consumer) succeeds, fails
+    /// or becomes a dead letter.
+    fn job(&self, event: &JobEvent<'_>) {
+        let _ = event;
+    }
+
     /// Called when the client starts, then once a second, and after its last state. It exists for
     /// `MetricsMonitor`, and is no public API: a program reads [`Stats`](crate::Stats).
     #[doc(hidden)]
@@ -104,6 +111,10 @@ impl<M: Monitor + ?Sized> Monitor for Arc<M> {
         (**self).recipe(event);
     }
 
+    fn job(&self, event: &JobEvent<'_>) {
+        (**self).job(event);
+    }
+
     fn sampled_gauges(&self, client: Option<&str>, gauges: &Gauges) {
         (**self).sampled_gauges(client, gauges);
     }
@@ -122,6 +133,8 @@ pub struct Gauges {
     /// The increase of [`Stats::losses`](crate::Stats::losses) since the previous call. Clients
     /// with the same name share one counter, so each client adds only its own part.
     pub new_losses: u64,
+    /// See [`Stats::jobs`](crate::Stats::jobs).
+    pub jobs: JobStats,
 }
 
 /// The result of one request; see [`Monitor::request`]. It never contains a node's data.
@@ -181,6 +194,18 @@ pub struct RecipeEvent<'a> {
     pub change: RecipeChange,
     /// How long the lock was awaited (`Acquired`, `NotAcquired`) or held (`Released`, `Lost`).
     pub duration: Duration,
+}
+
+/// The outcome of one job of a queue's consumer; see [`Monitor::job`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct JobEvent<'a> {
+    /// The [name](crate::ClientBuilder::name) of the client.
+    pub client: Option<&'a str>,
+    /// The queue's path, relative to the chroot of its handle.
+    pub path: &'a str,
+    /// What has happened.
+    pub outcome: JobOutcome,
 }
 
 /// What has happened to a lock. Each `Acquired` is followed by one `Released` or one `Lost`, unless

@@ -50,6 +50,7 @@ impl Sampler {
             is_ready: is_connected && !shared.sure_for().is_zero(),
             callbacks_waiting: shared.events.len(),
             new_losses: losses - self.reported_losses,
+            jobs: shared.jobs.stats(),
         };
         self.reported_losses = losses;
         move |monitor, client| monitor.sampled_gauges(client, &gauges)

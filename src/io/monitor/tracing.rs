@@ -1,6 +1,8 @@
 //! The monitor for the crate `tracing`.
 
-use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent};
+use crate::io::monitor::{
+    JobEvent, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent,
+};
 
 /// A [`Monitor`] that emits events of the crate [`tracing`](https://docs.rs/tracing). Requires the
 /// feature `tracing`.
@@ -10,6 +12,7 @@ use crate::io::monitor::{Monitor, RecipeChange, RecipeEvent, RequestEvent, Sessi
 /// | `zookeeper_blocking::request` | debug | `ZooKeeper request` | `op`, `path`, `outcome`, `error`, `seconds` |
 /// | `zookeeper_blocking::session` | info | `ZooKeeper session` | `state`, `server`, `reason` |
 /// | `zookeeper_blocking::recipe` | info; warn for a loss | `ZooKeeper recipe` | `recipe`, `path`, `fence`, `change`, `loss`, `seconds` |
+/// | `zookeeper_blocking::job` | debug | `ZooKeeper job` | `path`, `outcome`; no `session` |
 ///
 /// The events of a blocking call are emitted on its thread, so they belong to the caller's current
 /// span. That includes the requests that a recipe makes for the call. The monitor opens no spans.
@@ -61,6 +64,16 @@ impl Monitor for TracingMonitor {
             server = event.server,
             reason = event.reason,
             "ZooKeeper session",
+        );
+    }
+
+    fn job(&self, event: &JobEvent<'_>) {
+        tracing::debug!(
+            target: "zookeeper_blocking::job",
+            client = event.client,
+            path = event.path,
+            outcome = event.outcome.name(),
+            "ZooKeeper job",
         );
     }
 

@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use zookeeper_blocking::recipes::Lock;
+use zookeeper_blocking::recipes::{Lock, LockingQueue, Queue};
 use zookeeper_blocking::{MetricsMonitor, op};
 
 use crate::fixtures::clients::{builder, patience, through};
@@ -162,5 +163,51 @@ fn requests_and_locks_are_counted_and_timed() {
             assert!(value(&page, &format!("{name}_sum"), labels) > Some(0.0), "{name}:\n{page}");
         }
         assert_described(&page);
+    });
+}
+
+#[test]
+fn jobs_of_consumers_are_counted_by_the_monitor_and_in_the_stats() {
+    alone(test_name!("jobs_of_consumers_are_counted_by_the_monitor_and_in_the_stats"), || {
+        let exporter = install_exporter();
+        let chroot = fresh_chroot();
+        let options = builder(&chroot.connect_string()).name("app");
+        let zk = options.monitor(MetricsMonitor::new()).connect().unwrap();
+        let [jobs, dead] = ["/jobs", "/dead"].map(|path| LockingQueue::new(&zk, path).unwrap());
+        jobs.put_many(["good", "good", "bad", "later", "later", "long"]).unwrap();
+        let pool = jobs.consumer_pool(2, |item| {
+            match item.data() {
+                b"bad" => return Err("malformed"),
+                b"later" => item.defer(Duration::MAX),
+                b"long" => _ = item.wait_stop(Duration::MAX),
+                _ => {}
+            }
+            Ok(())
+        });
+        let pool = pool.dead_letter_queue(&dead, 3).start().unwrap();
+        let mails = Queue::new(&zk, "/mails").unwrap();
+        mails.put_many(["good", "bad"]).unwrap();
+        let mailer = mails.consumer(|mail| if mail.data == b"good" { Ok(()) } else { Err("no") });
+        let _mailer = mailer.start().unwrap();
+
+        let await_jobs = |wanted: [u8; 5]| {
+            let series = [
+                ("jobs_running", ""),
+                ("jobs_parked", ""),
+                ("jobs_total", r#",outcome="succeeded""#),
+                ("jobs_total", r#",outcome="failed""#),
+                ("jobs_total", r#",outcome="dead""#),
+            ];
+            let shows = |page: String| {
+                series.map(|(name, labels)| value(&page, name, labels))
+                    == wanted.map(|it| Some(it.into()))
+            };
+            let both_show = || shows(exporter.render()) && shows(zk.stats().prometheus());
+            eventually(&format!("the jobs are {wanted:?}"), patience(), both_show);
+        };
+        await_jobs([1, 2, 3, 4, 1]);
+        pool.close().unwrap();
+        await_jobs([0, 0, 3, 4, 1]);
+        assert_described(&exporter.render());
     });
 }

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use crate::client::call::Call;
 use crate::error::Result;
+use crate::io::job_counters::JobOutcome;
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::calls::taker::WhenEmpty;
 use crate::recipes::queue::consumer::error::ConsumerError;
@@ -44,9 +45,12 @@ impl ItemSource<Item> for PlainSource {
     /// queue's tokens must not fail the handler's calls.
     fn process(&self, item: Item, thread: &mut PoolThread<'_, Item>) {
         let tokens = &self.items.target.client.scope().tokens;
-        if let Err(failure) = tokens.suspend_during(|| thread.call_handler(&item)) {
-            let node = self.items.target.below(&item.name);
-            thread.report(&ConsumerError::Handler { node, source: failure.into_error() });
+        match tokens.suspend_during(|| thread.call_handler(&item)) {
+            Ok(()) => self.pool.count(JobOutcome::Succeeded),
+            Err(failure) => {
+                let node = self.items.target.below(&item.name);
+                thread.report(&ConsumerError::Handler { node, source: failure.into_error() });
+            }
         }
         self.pool.retries.lock().note_success(ItemKey::of_name(&item.name), Instant::now());
     }

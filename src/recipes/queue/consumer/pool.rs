@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 
 use crate::client::cancellation::take_seen_stop;
 use crate::error::{Applied, Error, RecipeError};
+use crate::io::job_counters::JobOutcome;
+use crate::io::monitor::JobEvent;
 use crate::logging::client_log;
 use crate::path;
 use crate::proto::code::Code;
@@ -54,6 +56,16 @@ pub(super) enum HandlerFailure {
 }
 
 impl<I> Pool<I> {
+    /// Records the outcome of a job in the client's statistics, and reports it to the monitors.
+    pub(super) fn count(&self, outcome: JobOutcome) {
+        let shared = self.target.client.shared();
+        shared.jobs.count(outcome);
+        if let Some(monitors) = &shared.monitor {
+            let path = self.target.path.clone();
+            monitors.report(move |it, client| it.job(&JobEvent { client, path: &path, outcome }));
+        }
+    }
+
     /// Returns the name of the item that `error` says cannot be read.
     pub(super) fn unreadable_item<'e>(&self, error: &'e Error) -> Option<&'e str> {
         let is_unreadable = matches!(
@@ -75,6 +87,7 @@ impl<I> PoolThread<'_, I> {
     pub(super) fn call_handler(&mut self, item: &I) -> Result<(), HandlerFailure> {
         // What this thread has seen before does not concern the handler.
         take_seen_stop();
+        let _running = self.pool.target.client.shared().jobs.running.enter();
         match self.worker.run_user_code(|| (self.handler)(item)) {
             Ok(result) => result.map_err(HandlerFailure::Error),
             Err(_) => Err(HandlerFailure::Panic),
@@ -82,6 +95,11 @@ impl<I> PoolThread<'_, I> {
     }
 
     pub(super) fn report(&self, error: &ConsumerError) {
+        match error {
+            ConsumerError::Handler { .. } => self.pool.count(JobOutcome::Failed),
+            ConsumerError::DeadLetter { .. } => self.pool.count(JobOutcome::Dead),
+            ConsumerError::Queue { .. } | ConsumerError::Settle { .. } => {}
+        }
         let Some(on_error) = &self.pool.on_error else { return self.log(error) };
         if self.worker.run_user_code(|| (on_error.lock())(error)).is_err() {
             let Target { client, path, .. } = &self.pool.target;
