@@ -140,6 +140,19 @@ fn restarted_member_is_named_once() {
 }
 
 #[test]
+#[ignore = "takes long; use scripts/test"]
+fn outage_does_not_block_the_leader_in_a_read() {
+    let server = server_without_expiries();
+    let a = Process::start(&server.connect_string(), "a");
+    reports(&server, "a sees a");
+    let failures = || a.log().matches("no report").count();
+    let earlier = failures();
+    server.members()[0].stop().unwrap();
+    // With the call timeout of 30 s, this would take two minutes.
+    within(LIMIT, "four attempts", || failures() >= earlier + 4);
+}
+
+#[test]
 fn refused_election_is_logged_by_default() {
     let server = Server::start().unwrap();
     let operator = server.client().unwrap();
