@@ -378,7 +378,7 @@ fn consumers_of_all_sorts_of_queues_have_their_items() {
     });
     let fourth = fourth.on_error(|_| {}).start().expect("a thread");
     ids.put(Item::new("x").id("a/b")).expect("put");
-    assert_eq!([next(&heard), next(&heard)], ["a_b", "a_b"]);
+    assert_eq!([next(&heard), next(&heard)], ["a/b", "a/b"]);
     for path in ["/delay", "/ids", "/held/delay", "/held/ids"] {
         await_children(&env, path, 0);
     }

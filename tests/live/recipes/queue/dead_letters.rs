@@ -44,7 +44,7 @@ fn moved_item_keeps_its_priority_time_or_id() {
         (QueueKind::Priority, Item::new("1").priority(7)),
         (QueueKind::CuratorPriority, Item::new("1").priority(-7)),
         (QueueKind::Delay, Item::new("1").delay(Duration::ZERO)),
-        (QueueKind::Id, Item::new("1").id("order 17")),
+        (QueueKind::Id, Item::new("1").id("order/17")),
         (QueueKind::Simple, Item::new("1")),
     ];
     for (kind, item) in cases {

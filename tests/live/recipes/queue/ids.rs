@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use zookeeper_blocking::recipes::{Queue, queue::Item, queue::QueueKind};
-use zookeeper_blocking::{Acl, Applied, Client, Error, RecipeError};
+use zookeeper_blocking::{Acl, Applied, Client, CreateMode, Error, RecipeError};
 
 use crate::fixtures::clients::{is_late, patience};
 use crate::fixtures::faults::figure;
@@ -43,7 +43,7 @@ fn items_come_in_order_of_putting_whatever_their_ids() {
     assert_eq!(take(&queue), expect("1", "aardvark"));
     let rest = queue.try_take_many(9).expect("answered");
     let ids: Vec<_> = rest.iter().map(|item| item.id.as_deref().expect("has one")).collect();
-    assert_eq!(ids, ["queue-", "0000000009", "a_b_c", ".", "zebra"]);
+    assert_eq!(ids, ["queue-", "0000000009", "a/b|c", ".", "zebra"]);
     assert!(queue.try_take().expect("answered").is_none());
 }
 
@@ -105,12 +105,29 @@ fn ids_that_no_node_can_have_are_refused_and_those_with_separators_are_found() {
     let some = queue.put_many([("x", "good"), ("y", "")].map(|(item, id)| Item::new(item).id(id)));
     assert!(matches!(some, Err(Error::Invalid { .. })), "{some:?}");
     assert_eq!(queue.count().expect("answered"), 0, "all or none");
-    queue.put(Item::new("x").id("a/b")).expect("put");
-    queue.put(Item::new("x").id("a|b")).expect("put");
     queue.put(Item::new("x").id("gr\u{fc}n")).expect("put");
-    assert!(queue.contains("a/b").expect("answered"));
-    assert_eq!(queue.remove("a_b").expect("answered"), 2, "one id");
     assert_eq!(queue.remove("gr\u{fc}n").expect("answered"), 1);
+}
+
+#[test]
+fn ids_with_the_same_node_name_stay_apart_and_curators_item_matches_each() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let queue = queue(&client);
+    let ids = ["ann/tax_2026", "ann_tax/2026", "ann|tax|2026", "ann_tax_2026"];
+    queue.put_many(ids.map(|id| Item::new("x").id(id))).expect("put");
+    assert!(!queue.contains("ann/tax/2026").expect("answered"));
+    for id in ids {
+        assert!(queue.contains(id).expect("answered"), "{id}");
+        assert_eq!(queue.remove(id).expect("answered"), 1, "{id}");
+        assert!(!queue.contains(id).expect("answered"), "{id}");
+    }
+    let of_curator = b"\0\x01\0\x01\x01\0\0\0\x01y\x02";
+    for id in ids {
+        let name = "/a/queue/queue-|ann_tax_2026|";
+        client.create(name, of_curator, CreateMode::PersistentSequential).expect("created");
+        assert_eq!(queue.remove(id).expect("answered"), 1, "{id}");
+    }
 }
 
 /// Each of the items is either removed or taken, and counted once.
