@@ -64,4 +64,8 @@ pub enum RecipeError {
         /// The reason that the listener gave, or `the listener panicked`.
         reason: Box<str>,
     },
+    /// A queue is protected, but this client may not read its ACL or the digests in it. A new node
+    /// would therefore be open; see [protected queues](crate::recipes::queue#protected-queues).
+    #[error("the queue is protected, but this client cannot see its ACL; name it with `acl`")]
+    HiddenAcl,
 }

@@ -1,6 +1,7 @@
 //! Queues. `recipes/each_step.rs` tests a lost reply at each request of a queue, and `faults.rs`
 //! tests connections that are cut all the time.
 
+mod acls;
 mod backlogs;
 mod bounds;
 mod consumers;

@@ -1,0 +1,115 @@
+//! The ACLs of a protected queue's new nodes.
+
+use zookeeper_blocking::recipes::{LockingQueue, Queue};
+use zookeeper_blocking::{Acl, Client, Code, Permissions, RecipeError, Version, op};
+
+use crate::fixtures::clients::patience;
+use crate::fixtures::locks::{TestEnv, assert_code, assert_recipe_error};
+use crate::support::wait::eventually;
+
+const PASSWORD: &str = "a long enough secret";
+
+fn user(env: &TestEnv, name: &str) -> Client {
+    let client = env.client();
+    client.add_auth("digest", format!("{name}:{PASSWORD}")).expect("accepted");
+    client
+}
+
+/// Parses a list such as "ops=cdrwa shop=c".
+fn acl(entries: &str) -> Vec<Acl> {
+    let entries = entries.split(' ').filter_map(|entry| entry.split_once('='));
+    entries.map(|(name, letters)| Acl::digest(name, PASSWORD, letters.parse().unwrap())).collect()
+}
+
+/// Creates a node with this ACL, and returns the client of `ops`.
+fn protect(env: &TestEnv, path: &str, entries: &str) -> Client {
+    let ops = user(env, "ops");
+    ops.call(op::Create::new(path).acl(acl(entries))).expect("created");
+    ops
+}
+
+fn queue(client: &Client, path: &str) -> LockingQueue {
+    LockingQueue::new(client, path).expect("legal")
+}
+
+/// Checks that a client without credentials can do nothing with `path` or any node below it.
+#[track_caller]
+fn assert_private(env: &TestEnv, ops: &Client, path: &str) {
+    let stranger = env.client();
+    for node in ops.subtree(path).expect("readable") {
+        assert_code(stranger.get_data(&node), Code::NoAuth);
+        assert_code(stranger.set_data(&node, "changed", Version::Any), Code::NoAuth);
+    }
+    assert_code(queue(&stranger, path).try_get(), Code::NoAuth);
+}
+
+#[test]
+fn stranger_can_neither_read_change_nor_take_a_job() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    let jobs = queue(&ops, "/jobs");
+    jobs.put("small").expect("put");
+    jobs.put_many([vec![0; 70_000]]).expect("put");
+    jobs.clone().max_items(9).put("bounded").expect("put");
+    ops.transaction().op(jobs.put_op("in a transaction").expect("legal")).commit().expect("put");
+    let _held = jobs.get_many(2).expect("free");
+    assert_private(&env, &ops, "/jobs");
+
+    protect(&env, "/mails", "ops=cdrwa");
+    Queue::new(&ops, "/mails").expect("legal").put("secret").expect("put");
+    assert_code(env.client().get_data("/mails/entry-100-0000000000"), Code::NoAuth);
+}
+
+#[test]
+fn open_queue_and_named_acl_stay_open() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/app", "ops=cdrwa");
+    queue(&ops, "/app/jobs").put("1").expect("put");
+    queue(&env.client(), "/app/jobs").get().expect("open").consume().expect("held");
+    let name = queue(&ops, "/app").acl([Acl::open()]).put("2").expect("put");
+    assert!(env.client().get_data(&format!("/app/entries/{name}")).is_ok());
+}
+
+#[test]
+fn consumer_without_write_or_admin_holds_and_counts_a_job() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    protect(&env, "/jobs/entries", "ops=cdrwa worker=dr");
+    protect(&env, "/jobs/taken", "ops=cdrwa worker=cdr");
+    let name = queue(&ops, "/jobs").put("1").expect("put");
+    let (of_item, _) = ops.get_acl(&format!("/jobs/entries/{name}")).expect("there");
+    assert_eq!(of_item, acl("ops=cdrwa worker=cdrw"));
+    let item = queue(&user(&env, "worker"), "/jobs").get().expect("free");
+    assert_eq!(item.delivery_count(), Some(1));
+    item.consume().expect("held");
+}
+
+#[test]
+fn put_that_cannot_see_the_acl_fails_until_the_program_names_one() {
+    for permissions in [Permissions::CREATE, Permissions::CREATE | Permissions::READ] {
+        let env = TestEnv::new();
+        let entries = format!("ops=cdrwa shop={permissions}");
+        let ops = protect(&env, "/jobs", &entries);
+        let jobs = queue(&user(&env, "shop"), "/jobs");
+        assert_recipe_error(jobs.put("1"), RecipeError::HiddenAcl);
+        assert!(ops.get_children("/jobs").expect("there").is_empty());
+        jobs.clone().acl(acl(&entries)).put("2").expect("put");
+        assert_recipe_error(jobs.put_op("3"), RecipeError::HiddenAcl);
+        assert_eq!(queue(&ops, "/jobs").count().expect("answered"), 1);
+        assert_private(&env, &ops, "/jobs");
+    }
+}
+
+#[test]
+fn open_handle_notices_that_its_queue_was_protected() {
+    let env = TestEnv::new();
+    let ops = user(&env, "ops");
+    let jobs = queue(&ops, "/jobs");
+    jobs.put("open").expect("put");
+    ops.set_acl("/jobs/entries", acl("ops=cdrwa"), Version::Any).expect("there");
+    let stranger = env.client();
+    eventually("a new job is private", patience(), || {
+        let name = jobs.put("secret").expect("put");
+        stranger.get_data(&format!("/jobs/entries/{name}")).is_err()
+    });
+}
