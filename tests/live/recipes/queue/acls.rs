@@ -113,3 +113,54 @@ fn open_handle_notices_that_its_queue_was_protected() {
         stranger.get_data(&format!("/jobs/entries/{name}")).is_err()
     });
 }
+
+#[test]
+fn new_dead_letter_queue_is_as_private_as_its_source() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    protect(&env, "/jobs/entries", "ops=cdrwa worker=dra");
+    protect(&env, "/jobs/taken", "ops=cdrwa worker=cdra");
+    queue(&ops, "/jobs").put("1").expect("put");
+    queue(&ops, "/jobs").acl([Acl::open()]).put("as Kazoo puts it").expect("put");
+    let worker = user(&env, "worker");
+    let dead = queue(&worker, "/dead");
+    let consumer = queue(&worker, "/jobs").consumer(|_| Err("no")).dead_letter_queue(&dead, 1);
+    let _consumer = consumer.start().expect("a thread");
+    eventually("two dead letters", patience(), || dead.count().expect("answered") == 2);
+    assert_private(&env, &ops, "/dead");
+    let letter = "/dead/entries/entry-100-0000000000";
+    assert_code(env.client().delete(letter, Version::Any), Code::NoAuth);
+    assert_eq!(queue(&ops, "/dead").get().expect("readable").data(), b"1");
+}
+
+#[test]
+fn new_target_of_an_open_queue_is_open_and_one_of_a_hidden_queue_is_not_created() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/private", "ops=cdrwa worker=cdrw");
+    let worker = user(&env, "worker");
+    let move_one = |from| queue(&worker, from).get()?.requeue_to(&queue(&worker, "/dead"));
+    queue(&ops, "/private").put("1").expect("put");
+    queue(&ops, "/private").get().expect("free").consume().expect("held");
+    queue(&ops, "/private").acl([Acl::open()]).put("2").expect("put");
+    assert_recipe_error(move_one("/private"), RecipeError::HiddenAcl);
+    assert_eq!(ops.exists("/dead").expect("answered"), None);
+
+    queue(&ops, "/open").put("3").expect("put");
+    move_one("/open").expect("moved");
+    assert_eq!(queue(&env.client(), "/dead").get().expect("open").data(), b"3");
+}
+
+#[test]
+fn inherited_acl_gives_way_to_a_protected_target_and_a_named_acl_stays() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    protect(&env, "/dead", "ops=cdrwa support=cdrwa");
+    let jobs = queue(&ops, "/jobs");
+    jobs.put("inherited").expect("put");
+    jobs.clone().acl(acl("ops=cdrwa audit=r")).put("named").expect("put");
+    for (number, wanted) in ["ops=cdrwa support=cdrwa", "ops=cdrwa audit=r"].iter().enumerate() {
+        jobs.get().expect("free").requeue_to(&queue(&ops, "/dead")).expect("moved");
+        let letter = format!("/dead/entries/entry-100-{number:010}");
+        assert_eq!(ops.get_acl(&letter).expect("there").0, acl(wanted));
+    }
+}
