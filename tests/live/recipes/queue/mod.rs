@@ -16,6 +16,7 @@ mod ids;
 mod layouts;
 mod locking_kinds;
 mod long;
+mod moves;
 mod numbers;
 mod plain;
 mod stopping;
