@@ -2,3 +2,4 @@
 
 mod basics;
 mod items;
+mod moves;
