@@ -1,5 +1,6 @@
 //! `queue`.
 
+mod acls;
 mod basics;
 mod items;
 mod moves;

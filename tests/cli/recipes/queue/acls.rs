@@ -1,0 +1,51 @@
+//! Queues that an operator has protected.
+
+use zookeeper_blocking::digest_id;
+
+use crate::terminal::Terminal;
+
+/// Returns a terminal in which `/jobs` admits the user `ops`, and gives `app` these permissions.
+fn with_protected_queue(permissions: &str) -> Terminal {
+    let terminal = Terminal::new();
+    let [ops, app] = ["ops", "app"].map(|user| digest_id(user, "secret"));
+    terminal.shows(&format!(
+        "
+        $ cd $TMP; for user in ops app; do echo digest:$user:secret >$user; done
+        $ echo digest:{ops}:cdrwa,digest:{app}:{permissions} >$TMP/acl; zkctl queue put /jobs first; zkctl queue take /jobs
+        first
+        $ zkctl --auth-file $TMP/ops acl set -R /jobs $(cat $TMP/acl) >/dev/null 2>&1
+        "
+    ));
+    terminal
+}
+
+#[test]
+fn stranger_can_neither_read_change_take_nor_delete_a_job_even_after_a_move() {
+    with_protected_queue("cr").shows(
+        "
+        $ zkctl --auth-file $TMP/ops queue put /jobs secret
+        $ item=/jobs/entries/entry-100-0000000001; for words in \"get $item\" \"set $item x\" 'queue take -n /jobs'; do zkctl $words 2>/dev/null; echo $?; done | xargs
+        7 7 7
+        $ zkctl --auth-file $TMP/ops queue move /jobs /dead; zkctl rm /dead/entries/entry-100-0000000000 2>/dev/null
+        /jobs/entries/entry-100-0000000001
+        [7]
+        $ zkctl --auth-file $TMP/ops queue take -n /dead
+        secret
+        ",
+    );
+}
+
+#[test]
+fn put_that_cannot_see_the_acl_says_what_to_pass() {
+    with_protected_queue("cr").shows(
+        "
+        $ zkctl --auth-file $TMP/app queue put /jobs secret
+        zkctl: /jobs/entries: the queue is protected, but you cannot see its ACL; [..] --acl
+        [7]
+        $ zkctl --auth-file $TMP/app queue put --acl $(cat $TMP/acl) /jobs secret; zkctl get /jobs/entries/entry-100-0000000001 2>/dev/null
+        [7]
+        $ zkctl --auth-file $TMP/ops queue take -n /jobs
+        secret
+        ",
+    );
+}
