@@ -49,3 +49,16 @@ fn put_that_cannot_see_the_acl_says_what_to_pass() {
         ",
     );
 }
+
+#[test]
+fn take_says_why_a_failed_item_stays_first() {
+    with_protected_queue("cdrw").shows(
+        "
+        $ zkctl --auth-file $TMP/ops queue put /jobs bad good; zkctl --auth-file $TMP/app queue take /jobs -- false
+        zkctl: the item is not requeued: [..]ADMIN[..]
+        [1]
+        $ zkctl --auth-file $TMP/ops queue take /jobs -- false; zkctl --auth-file $TMP/app queue take -n /jobs
+        good
+        ",
+    );
+}
