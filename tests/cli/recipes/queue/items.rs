@@ -33,3 +33,15 @@ fn list_claims_no_deliveries_where_nothing_counts_them() {
         "#,
     );
 }
+
+#[test]
+fn long_list_has_one_heading_and_all_items_in_their_order() {
+    Terminal::new().shows(
+        "
+        $ zkctl queue put /q $(seq 3000); zkctl queue put /q -p 5 $(seq 3000); zkctl queue list /q >$TMP/list; wc -l <$TMP/list
+        6001
+        $ tail -n +2 $TMP/list | LC_ALL=C sort -c; zkctl queue list /missing
+        PATH  DELIVERIES  SIZE  AGE  SESSION
+        ",
+    );
+}
