@@ -15,9 +15,9 @@ use serde::Serialize;
 use signal_hook::consts::SIGPIPE;
 
 pub(crate) use hex::{hex_dump, hex_dump_within};
-pub(crate) use node::{Hex, Node, counted, format_stat, parse_id, shortened, time};
+pub(crate) use node::{Data, Hex, Node, counted, format_stat, parse_id, shortened, time};
 pub(crate) use pretty::pretty;
-pub(crate) use table::{Row, or_dash};
+pub(crate) use table::{Row, Table, or_dash};
 use template::Template;
 
 use crate::escape;
@@ -170,6 +170,11 @@ impl Output {
             }
             writer.write_all(&[self.terminator])
         })
+    }
+
+    /// Whether `--format` names this field.
+    pub(crate) fn wants_field(&self, name: &str) -> bool {
+        matches!(&self.format, Format::Template(template) if template.has_field(name))
     }
 
     /// Colours a part of a text, if colours are enabled.

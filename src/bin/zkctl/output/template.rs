@@ -48,6 +48,10 @@ impl FromStr for Template {
 }
 
 impl Template {
+    pub(crate) fn has_field(&self, name: &str) -> bool {
+        self.0.iter().any(|part| matches!(part, Part::Field(field) if field == name))
+    }
+
     /// Returns the text for a record. `field` appends the value of a field.
     pub(crate) fn fill(
         &self,

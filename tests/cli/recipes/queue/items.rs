@@ -45,3 +45,21 @@ fn long_list_has_one_heading_and_all_items_in_their_order() {
         ",
     );
 }
+
+#[test]
+fn list_prints_the_content_of_each_item_on_request() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl queue put /q "$(printf 'two\nlines')"; printf '\377' | zkctl queue put /q -; zkctl queue list --data /q | sed -E 's/ +/ /g' | tr '\\' %
+        PATH DELIVERIES SIZE AGE SESSION DATA
+        /q/entries/entry-100-0000000000 0 9 [..] - two%nlines
+        /q/entries/entry-100-0000000001 0 1 [..] - (1 bytes)
+        $ zkctl queue list --data --json /q | cut -d, -f7 | tr '\\' %
+        "data":"two%nlines"}
+        "data_b64":"/w=="}
+        $ printf '\0\1\0\1\1\0\0\0\1a\1\0\0\0\1b\2' | zkctl create -p -s /c/queue- - >/dev/null; zkctl queue list --style curator /c --format '{path} {data}'
+        /c/queue-0000000000 a
+        /c/queue-0000000000 b
+        "#,
+    );
+}
