@@ -79,7 +79,7 @@ fn new_node_of_a_queue_locks_nobody_out() {
         [Acl::digest("worker", "secret", work), Acl::digest("admin", "secret", Permissions::ALL)];
     let before = admin.set_acl("/q", acl.clone(), Version::Any).expect("allowed");
     let use_queue = |client: &Client| {
-        let queue = Queue::new(client, "/q").expect("legal");
+        let queue = Queue::new(client, "/q").expect("legal").acl(acl.clone());
         queue.put("x").expect("allowed");
         queue.take().expect("allowed");
     };
