@@ -11,6 +11,7 @@ mod curator_queues;
 mod cut;
 mod dead_letters;
 mod driven;
+mod idle_pools;
 mod kazoo;
 mod kazoo_counters;
 mod kazoo_leases;

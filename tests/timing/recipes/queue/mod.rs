@@ -5,6 +5,7 @@ mod basics;
 mod crashes;
 mod dead_letters;
 mod deferrals;
+mod idle_pools;
 mod interrupted_handlers;
 mod items_in_doubt;
 mod pools;
