@@ -2,5 +2,6 @@
 
 mod acls;
 mod basics;
+mod idle_consumers;
 mod items;
 mod moves;
