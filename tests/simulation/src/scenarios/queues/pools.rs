@@ -1,5 +1,6 @@
 //! Worker services with pools, dead letters and a counter, which are stopped, deployed again and
-//! killed. Some jobs always fail, and some crash their process.
+//! killed. Some jobs always fail, some are deferred, and some crash their process. In half of the
+//! runs the jobs arrive one by one, so that the workers are idle and wait in their line.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::queue::HeldItem;
 use zookeeper_blocking::recipes::{Counter, LockingQueue};
-use zookeeper_blocking::{CancellationToken, Transaction};
+use zookeeper_blocking::{CancellationToken, Client, Transaction};
 use zookeeper_sim::{Fault, Process, Sim};
 
 use super::{count, pace};
@@ -28,7 +29,7 @@ pub fn run(sim: Sim) {
     let (duration, pace) = pace(sim);
     let max_deliveries = sim.random(1..=5) as u32;
     let fleet = Fleet { world, max_deliveries, pace: pace / 4, crashed: Shared::default() };
-    let kinds = ["good", "good", "good", "good", "good", "flaky", "flaky", "bad"];
+    let kinds = ["good", "good", "good", "good", "good", "flaky", "flaky", "bad", "busy"];
     let names = (0..sim.random(5..=25)).map(|number| format!("{}-{number}", sim.choose(&kinds)));
     let mut jobs = BTreeSet::from_iter(names);
     if sim.chance(0.3) {
@@ -36,23 +37,47 @@ pub fn run(sim: Sim) {
     }
     // Release 3.4 closes the connection at the first request that it does not know.
     let producer = world.zk.client().unwrap();
-    for path in ["/app/done", "/app/jobs/entries"] {
+    for path in ["/app/done", "/app/put", "/app/jobs/entries"] {
         while producer.ensure_path(path).is_err() {}
     }
-    LockingQueue::new(&producer, "/app/jobs").unwrap().put_many(jobs.iter().cloned()).unwrap();
+    let queue = LockingQueue::new(&producer, "/app/jobs").unwrap();
+    let is_idle = sim.chance(0.5);
+    let trickle = if is_idle {
+        let (jobs, gap) = (jobs.clone(), duration / jobs.len() as u32);
+        Some(thread::spawn(move || put_one_by_one(&producer, &queue, &jobs, gap)))
+    } else {
+        queue.put_many(jobs.iter().cloned()).unwrap();
+        None
+    };
 
-    world.processes(sim.random(2..=3), move |_| {
+    world.processes(sim.random(if is_idle { 3..=7 } else { 2..=3 }), move |_| {
         loop {
             fleet.serve();
         }
     });
     thread::spawn(move || fleet.restart_crashed());
     world.chaos(duration, Fault::USUAL, "/app", &[]);
+    sim.sometimes("workers wait in the line", count(world, "/app/jobs/idle") > 1);
+    trickle.into_iter().for_each(|producer| producer.join().unwrap());
     sim.eventually("each job ends", secs(900), || {
         let left = [count(world, "/app/jobs/entries"), count(world, "/app/jobs/taken")];
         if left == [0, 0] { Ok(()) } else { Err(format!("{left:?} items and holds")) }
     });
     fleet.judge(&jobs);
+}
+
+/// Puts each job exactly once: a repeated transaction fails at the job's node in `/app/put`.
+fn put_one_by_one(zk: &Client, queue: &LockingQueue, jobs: &BTreeSet<String>, gap: Duration) {
+    for job in jobs {
+        let put = || {
+            let marked = zk.transaction().create(format!("/app/put/{job}"), "");
+            marked.op(queue.put_op(job.clone())?).commit()
+        };
+        while put().is_err_and(|error| !error.is_node_exists()) {
+            thread::sleep(millis(100));
+        }
+        thread::sleep(gap);
+    }
 }
 
 impl Fleet {
@@ -107,6 +132,10 @@ impl Fleet {
         }
         item.add_to_consume(Transaction::new().create(format!("/app/done/{job}"), ""));
         item.add_to_counter(counter, 1).unwrap();
+        if job.starts_with("busy") && world.chance(0.7) {
+            world.sometimes("a job is deferred", true);
+            item.defer(world.duration(Duration::ZERO..=self.pace * 2));
+        }
         Ok(())
     }
 
