@@ -21,7 +21,7 @@ impl Peer {
 }
 
 /// All clients, in the order of the tables.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     "raw",
     "ours",
     "ours-batch",
@@ -33,6 +33,7 @@ pub const NAMES: [&str; 12] = [
     "c",
     "java",
     "curator",
+    "go",
     "kazoo",
 ];
 
@@ -44,16 +45,17 @@ pub struct Library {
     pub peers: &'static [&'static str],
 }
 
-pub const LIBRARIES: [Library; 5] = [
+pub const LIBRARIES: [Library; 6] = [
     Library { name: "this crate", peers: &["ours"] },
     Library { name: "zookeeper-client", peers: &["kezhuw-mt", "kezhuw-ct"] },
     Library { name: "Apache C", peers: &["c-nodns"] },
     Library { name: "Java, Curator", peers: &["java", "curator"] },
+    Library { name: "Go", peers: &["go"] },
     Library { name: "Kazoo", peers: &["kazoo"] },
 ];
 pub const OURS: Library = LIBRARIES[0];
 pub const OTHER_RUST: &[Library] = &[LIBRARIES[1]];
-pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[2], LIBRARIES[3], LIBRARIES[4]];
+pub const OTHER_LANGUAGES: &[Library] = &[LIBRARIES[2], LIBRARIES[3], LIBRARIES[4], LIBRARIES[5]];
 
 /// Returns the clients of a full run.
 pub fn published() -> Vec<&'static str> {
@@ -89,8 +91,8 @@ fn program(name: &str, programs: &Path) -> Result<(Option<std::path::PathBuf>, V
             let exe = own(&std::env::current_exe()?);
             (None, vec![exe, "client".to_owned(), name.to_owned()])
         }
-        "c" | "c-nodns" => {
-            let file = programs.join("c-driver");
+        "c" | "c-nodns" | "go" => {
+            let file = programs.join(if name == "go" { "go-driver" } else { "c-driver" });
             (Some(file.clone()), vec![own(&file), name.to_owned()])
         }
         "ours-c" => {

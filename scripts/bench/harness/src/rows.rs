@@ -112,6 +112,9 @@ pub const SLOWER: [Cell; 22] = [
 /// A cache whose nodes do not change. It stays open during all rounds of the other rows.
 pub const IDLE_CACHE: Cell = cell(REAL, "cache", 2_000, 1_000);
 
+/// Workers of a locking queue that gets two jobs a second.
+pub const IDLE_POOL: Cell = cell(REAL, "idle-pool", 20, 0);
+
 pub const CONNECT: Cell = cell(REAL, "connect", 1, 100);
 
 /// The table of the project's README, which also shows the [`PLOT`].
@@ -122,7 +125,7 @@ pub const PLOT: [Cell; 6] = [READ, WRITE, LOCK, SHARED_READ, SHARED_WRITE, SHARE
 
 /// Returns the rows of a full run.
 pub fn published() -> Vec<Cell> {
-    [&MAIN[..], &SLOWER, &[CONNECT]].concat()
+    [&MAIN[..], &SLOWER, &[IDLE_POOL, CONNECT]].concat()
 }
 
 /// Returns the rows from which `--only` selects.
@@ -162,6 +165,8 @@ pub fn all() -> Vec<Cell> {
     add(&real, "hold", &[(1, 2_000), (1, 20_000), (16, 2_000), (16, 20_000)]);
     add(&real, POOL.work, &[(POOL.n, POOL.size)]);
     add(&real, LARGE_POOL.work, &[(LARGE_POOL.n, LARGE_POOL.size)]);
+
+    add(&[REAL], IDLE_POOL.work, &[(IDLE_POOL.n, 0), (100, 0)]);
 
     add(&[NULL, REAL], "connect", &[(1, 100)]);
     add(&[NULL], "inflight", &[(100_000, 100)]);
@@ -264,11 +269,11 @@ impl Cell {
             _ if [PLAIN, TLS].contains(&self.server) => matches!(peer, "java" | "kazoo"),
             // They need seconds for the first takes of many consumers from a long queue.
             "take" | "hold" => is_curator_or_kazoo && self.n * self.size <= 200_000,
-            "cache" | "caches" | "members" => is_curator_or_kazoo,
+            "cache" | "caches" | "members" | "idle-pool" => is_curator_or_kazoo,
             _ if self.is_pool() => is_curator_or_kazoo,
             "registrations" => peer == "curator",
             _ if self.is_recipe() => {
-                is_curator_or_kazoo || matches!(peer, "kezhuw-mt" | "kezhuw-ct")
+                is_curator_or_kazoo || matches!(peer, "kezhuw-mt" | "kezhuw-ct" | "go")
             }
             _ if peer == "curator" => false,
             // Kazoo's driver hangs there.
@@ -276,7 +281,7 @@ impl Cell {
             "sync-names" => peer == "raw",
             "sync-exists" => peer.starts_with("kezhuw"),
             "sync-batch" | "walk" => {
-                matches!(peer, "kezhuw-mt" | "kezhuw-ct" | "java" | "kazoo")
+                matches!(peer, "kezhuw-mt" | "kezhuw-ct" | "java" | "go" | "kazoo")
             }
             work if work.starts_with("pipe-") && !work.starts_with("pipe-mix") => true,
             _ => peer != "ours-batch",

@@ -142,6 +142,24 @@ public class Curator {
         sayGot(workers);
     }
 
+    /** Prints the number and the time of each job that starts. */
+    static void idlePool() throws Exception {
+        String path = "/zk-bench-" + Driver.work + "-" + Driver.size + "-curator";
+        Taker worker = new Taker(null, true, null, null) {
+            @Override
+            public void consumeMessage(Long number) throws Exception {
+                Driver.stamp("started " + number);
+                Thread.sleep(50);
+            }
+        };
+        for (int i = 0; i < Driver.n; i++) {
+            QueueBuilder<Long> queue = QueueBuilder.builder(connect(), worker, worker, path + "/entries");
+            queue.lockPath(path + "/taken").buildQueue().start();
+        }
+        Driver.say("ready");
+        Driver.waitEnd();
+    }
+
     static class Taker implements QueueConsumer<Long>, QueueSerializer<Long> {
         final Driver.Worker worker;
         final boolean locking;
@@ -234,6 +252,7 @@ public class Curator {
             case "lock", "lock-sessions" -> lock(connect());
             case "add" -> add(connect());
             case "take", "hold", "pool-300", "pool-1000" -> take(!Driver.work.equals("take"));
+            case "idle-pool" -> idlePool();
             case "members", "registrations", "caches" -> keep(connect());
             default -> Runtime.getRuntime().halt(Driver.NO_SUCH_CALL);
         }

@@ -181,6 +181,14 @@ def pool(worker: Worker) -> None:
             return
 
 
+def idle_worker(client: KazooClient) -> None:
+    queue = client.LockingQueue(f"/zk-bench-{work}-{size}")
+    while True:
+        stamp(f"started {int(queue.get())}")
+        time.sleep(0.05)
+        check(queue.consume(), True)
+
+
 def take(worker: Worker) -> None:
     client = connect()
     queue = (client.LockingQueue if work == "hold" else client.Queue)(f"/zk-bench-{work}-{size}")
@@ -324,6 +332,10 @@ def once():
         go()
         _kept = [keep(i) for i in range(n)]
         say("full")
+    elif work == "idle-pool":
+        for _ in range(n):
+            threading.Thread(target=idle_worker, args=(connect(),)).start()
+        say("ready")
     elif work == "delete":
         say("ready")
         go()

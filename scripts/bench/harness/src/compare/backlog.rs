@@ -85,7 +85,7 @@ impl Backlog {
         Ok(self.zk.exists(&self.items)?.ok_or("the queue is gone")?.num_children.try_into()?)
     }
 
-    fn put(&mut self, count: usize) -> Result<()> {
+    pub(super) fn put(&mut self, count: usize) -> Result<()> {
         let numbers = self.next..self.next + count as u64;
         let create = |all: Transaction<'static>, number| {
             let (name, data) = match self.is_curators {

@@ -25,11 +25,12 @@ const ROUNDS: usize = 3;
 const PAGE: &str = "FAILOVER.md";
 
 /// The heading, the client and the work of each column.
-const COLUMNS: [(&str, &str, &str); 5] = [
+const COLUMNS: [(&str, &str, &str); 6] = [
     ("this crate, holding a lock", "ours", "failover-holding"),
     ("this crate", "ours", "failover"),
     ("zookeeper-client", "kezhuw-ct", "failover"),
     ("Java", "java", "failover"),
+    ("Go", "go", "failover"),
     ("Kazoo", "kazoo", "failover"),
 ];
 

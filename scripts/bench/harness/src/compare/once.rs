@@ -31,6 +31,7 @@ impl Bench {
             "inflight" => self.inflight(&mut spawn()?, cell)?,
             "watched" => watched(&mut spawn()?, cell)?,
             "rearm" => self.rearm(peer, cell)?,
+            "idle-pool" => self.idle_pool(peer, cell)?,
             "cache" => self.cache(peer, cell)?,
             work if KEPT.contains(&work) => self.kept(peer, cell)?,
             _ => self.tree(&mut spawn()?, cell)?,

@@ -39,6 +39,7 @@ pub(super) fn run(job: &Job, zk: &Client) -> Result<()> {
             cue::say("full")?;
             cue::wait_end()
         }
+        "idle-pool" => super::recipes::idle_pool(job),
         "rearm" => {
             let states = zk.subscribe()?;
             set_watches(job, zk)?;

@@ -87,6 +87,24 @@ pub(super) fn pool(job: &Job) -> Result<String> {
     Ok(format!("{figures}\n{got}"))
 }
 
+/// `n` sessions each have a consumer, whose jobs take 50 ms. Prints the number and the time of each
+/// job that starts.
+pub(super) fn idle_pool(job: &Job) -> Result<()> {
+    let start = |_| -> Result<_> {
+        let zk = connect(job)?;
+        let jobs = LockingQueue::new(&zk, &queue(&job.work, job.size))?;
+        let consumer = jobs.consumer(|item| -> Result<()> {
+            cue::stamp(&format!("started {}", number(item.data())?))?;
+            thread::sleep(Duration::from_millis(50));
+            Ok(())
+        });
+        Ok((consumer.start()?, zk))
+    };
+    let _workers = (0..job.n).map(start).collect::<Result<Vec<_>>>()?;
+    cue::say("ready")?;
+    cue::wait_end()
+}
+
 /// `n` threads of one client add 1, each with a handle of its own.
 pub(super) fn add(job: &Job, zk: &Client) -> Result<String> {
     let adders = (0..job.n).map(|_| Ok((Counter::<i64>::new(zk, COUNTER)?, vec![])));

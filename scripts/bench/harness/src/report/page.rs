@@ -4,7 +4,9 @@ use super::comparison::{VERDICT_RULE, best, figure, missing, standing};
 use super::{rounded, table};
 use crate::peers::{LIBRARIES, Library, OTHER_LANGUAGES, OTHER_RUST, OURS};
 use crate::record::{self, Run, Spread};
-use crate::rows::{CONNECT, Cell, DEBIAN, FAR_LOCK, IDLE_CACHE, MAIN, README, REAL, SLOWER};
+use crate::rows::{
+    CONNECT, Cell, DEBIAN, FAR_LOCK, IDLE_CACHE, IDLE_POOL, MAIN, README, REAL, SLOWER,
+};
 
 pub(super) fn results(run: &Run) -> String {
     let main = rates(run, &MAIN);
@@ -17,6 +19,7 @@ pub(super) fn results(run: &Run) -> String {
     let latency = by_library(run, &calls, "p99_us", |p99| rounded(p99.median / 1e3));
     let start = start(run);
     let idle = idle_cache(run);
+    let idle_pool = idle_pool(run);
     let range = |rate: Spread| format!("{}–{}", rounded(rate.min), rounded(rate.max));
     let ranges = by_library(run, &[&MAIN[..], &SLOWER].concat(), "rate", range);
     let facts: String = run.facts.iter().map(|(name, it)| format!("- {name}: {it}\n")).collect();
@@ -42,6 +45,8 @@ Operations per second, at commit `{commit}`.
 - An operation on a lock is an acquisition and a release. One on a queue removes an item.
 - `zookeeper-client` is async, so tasks stand for threads; the faster of tokio's two runtimes counts.
   It has no counter, so its driver reads and writes conditionally. Java's recipes are Curator's.
+- Go's client is `samuel/go-zookeeper`, as Debian ships it. Goroutines stand for threads and for requests in
+  flight, and its counter is a read and a conditional write.
 - Apache's C library runs with its repeated name lookup switched off.
 - A dash means that the library was not measured in that row.
 - Compare a ratio with [the noise](#the-noise) of its row.
@@ -58,6 +63,12 @@ A lock passes between separate clients in one round trip only from ZooKeeper 3.9
 server, which is {debian}, shows the lock before that.
 
 {slower}
+## An idle pool
+
+Twenty workers, each with a session of its own, wait at a locking queue that gets two jobs of 50 ms a second.
+The requests are all that the workers send, including their heartbeats.
+
+{idle_pool}
 ## An idle cache
 
 The average over the whole run, while the other rows write to the server. This crate compares its nodes
@@ -97,7 +108,13 @@ pub(super) fn readme(run: &Run) -> String {
         let name = cell.name() + note;
         vec![name, rate(&[OURS]), rate(OTHER_RUST), rate(OTHER_LANGUAGES), standing(run, cell)]
     };
-    let head = ["per second", OURS.name, "best other Rust client", "best C/Java/Python", STANDING];
+    let head = [
+        "per second",
+        OURS.name,
+        "best other Rust client",
+        "best in C, Java, Go or Python",
+        STANDING,
+    ];
     format!("\n{}\n{}\n\n", table(&head, README.iter().map(row)), setting(run))
 }
 
@@ -135,6 +152,14 @@ fn start(run: &Run) -> String {
         row(run, &CONNECT, "from the start to the first reply, ms".into(), "connect_ms", median),
         row(run, &CONNECT, "resident memory then, MiB".into(), "rss_kib", mebibytes),
         row(run, &CONNECT, "threads then".into(), "threads", |threads| threads.median.to_string()),
+    ];
+    table(&head(), rows)
+}
+
+fn idle_pool(run: &Run) -> String {
+    let rows = [
+        row(run, &IDLE_POOL, "requests per job".into(), "requests_per_job", median),
+        row(run, &IDLE_POOL, "from the put to the start of a job, ms".into(), "start_ms", median),
     ];
     table(&head(), rows)
 }
