@@ -37,12 +37,47 @@ is_named() { grep -q "$1.*(pid $(<pid))" errors && echo named; }
 #[test]
 fn service_that_a_clean_up_starts_survives() {
     let main = r#"
-        for start in 'setsid -f ./service' 'nohup ./service >log 2>&1 & :'; do
-            for verb in lock elect; do
-                job "trap '$start; started' EXIT; stopped kill \$zkctl" $verb
-            done
+        clean_up() { job "trap '$1; started' EXIT; stopped kill \$zkctl" $2; }
+        clean_up 'setsid -f ./service' lock
+        clean_up 'setsid -f ./service' elect
+        clean_up 'nohup ./service >log 2>&1 & :' lock"#;
+    check(&[JOB, main].concat(), &"143 spared\n".repeat(3));
+}
+
+#[test]
+fn service_under_nohup_ends_with_its_leader() {
+    let main = r#"
+        for event in 'zkctl rm $ZKCTL_LOCK_NODE' 'kill $zkctl'; do
+            job "sh -c 'nohup ./service >log 2>&1 &'; started; stopped $event" elect
         done"#;
-    check(&[JOB, main].concat(), &"143 spared\n".repeat(4));
+    check(&[JOB, main].concat(), "124 ended\n143 ended");
+}
+
+#[test]
+fn service_under_nohup_ends_if_the_zkctl_of_its_leader_is_killed() {
+    let main = r#"
+        echo 'sh -c "nohup ./service >log 2>&1 &"; started; stopped kill -KILL $zkctl' >steps
+        bash -c 'zkctl=$$ exec zkctl elect /l -- bash steps'
+        flock -w 30 alive echo ended"#;
+    check_without_terminal(&[JOB, main].concat(), "ended");
+}
+
+#[test]
+fn leader_spares_a_service_under_setsid_and_one_whose_start_script_is_the_command() {
+    let main = r#"
+        job 'setsid -f ./service; started; stopped zkctl rm $ZKCTL_LOCK_NODE' elect
+        job 'nohup ./service >log 2>&1 & started' elect"#;
+    check(&[JOB, main].concat(), "124 spared\n0 spared");
+}
+
+#[test]
+fn watch_ends_a_service_under_nohup_only_if_it_restarts_its_command() {
+    let main = r#"
+        start='sh -c "nohup ./service >log 2>&1 &"; started'
+        job "$start"'; stopped kill $zkctl' watch --initial
+        job 'if [ -s pid ]; then flock -w 30 alive true || exit 9; exit; fi
+            '"$start"'; stopped zkctl set -c $PWD changed' watch --restart"#;
+    check_without_terminal(&[JOB, main].concat(), "143 spared\n0 ended");
 }
 
 #[test]
