@@ -10,6 +10,7 @@ mod mirrors;
 mod moments;
 mod moves;
 mod overlaps;
+mod parents;
 mod privacy;
 mod random_faults;
 mod random_pairs;
