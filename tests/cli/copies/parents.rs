@@ -76,3 +76,23 @@ fn acl_that_is_hidden_fails_the_command_only_if_parents_are_missing() {
         ",
     );
 }
+
+#[test]
+fn copy_without_acls_inherits_if_its_source_is_read_with_credentials() {
+    beside_safe(
+        r"
+        $ $bob cp -q --no-acl /safe/key /safe/copy; $bob mirror -q --no-acl /safe/key /safe/new/mirror
+        $ printf 'addauth digest bob:word\ncp -q --no-acl /safe/key /safe/line\n' | zkctl batch; users /safe/{copy,new,new/mirror,line}
+        bob bob bob bob
+        $ mkdir in; touch in/file; $bob cp -qr --no-acl @in /safe/files; $bob cp -q --no-acl /safe/key /public; users /safe/files /public
+        anyone anyone
+        $ $bob create /tenants '' world:anyone:cr,auth::cdrwa; $ann cp -q --no-acl /public /tenants/ann
+        /tenants
+        zkctl: /tenants: a new child would inherit this ACL, [..]; create the child first, [..]
+        [7]
+        $ $ann create /tenants/ann '' auth::cdrwa; $ann cp -qf --no-acl /public /tenants/ann; $ann get /tenants/ann
+        /tenants/ann
+        secret
+        ",
+    );
+}
