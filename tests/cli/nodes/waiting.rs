@@ -42,6 +42,26 @@ fn wait_ends_when_its_condition_is_true() {
 }
 
 #[test]
+fn wait_for_no_children_ends_with_a_deletion_and_fails_for_a_missing_node() {
+    let terminal = Terminal::new();
+    terminal.shows(
+        "
+        $ zkctl wait /a --no-children -w 30s
+        zkctl: /a: no such node
+        [3]
+        $ zkctl set -c /a/child x
+        ",
+    );
+    let proxy = Proxy::start(terminal.chroot.server().address());
+    let mut delete = terminal.command("zkctl rm -ry /a");
+    proxy.before(Way::ToClient, Pick::Op(op::GET_CHILDREN), 1, move || {
+        assert!(delete.output().expect("a shell").status.success());
+    });
+    let servers = format!("{}{}", proxy.connect_string(), terminal.chroot.path());
+    terminal.shows(&format!("$ zkctl -z {servers} wait /a --no-children -w 30s"));
+}
+
+#[test]
 fn value_is_also_tried_without_its_final_line_end() {
     Terminal::new().shows(
         r"
