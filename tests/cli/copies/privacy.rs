@@ -306,6 +306,26 @@ fn mirror_lets_an_older_backup_state_open_nodes_but_no_checkout() {
 }
 
 #[test]
+fn mirror_reports_the_acl_file_that_it_adds_to_an_older_backup() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl set -c /app/key 1; mkdir $TMP/old; printf 1 >$TMP/old/key; ln -s $(mktemp -d -p /tmp) $TMP/outside; mv $TMP/old $TMP/outside/
+        $ cd $TMP/outside; zkctl mirror --dry-run /app @old 2>errors; cat errors; ls old
+        ~ old (acl)
+        zkctl: old/zknode.acl: a new file, which states that the nodes are open
+        zkctl: old: 0 to create, 1 to change, 0 to delete
+        key
+        $ cd $TMP/outside; zkctl mirror /app @old; ls old | xargs
+        zkctl: old/zknode.acl: a new file, which states that the nodes are open
+        zkctl: old: 0 created, 1 changed, 0 deleted
+        key zknode.acl
+        $ cd -P $TMP/outside; zkctl mirror /app @old; rm -r "$PWD"
+        zkctl: old: 0 created, 0 changed, 0 deleted
+        "#,
+    );
+}
+
+#[test]
 fn line_without_an_acl_below_a_private_line_is_refused_before_the_first_write() {
     with_safe(
         r#"

@@ -226,6 +226,12 @@ pub(crate) trait Target {
     /// Whether a node differs only because a copy was killed. Then no `--force` is needed.
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure>;
 
+    /// Returns the name of the file by which this copy will state that the existing `root` is open,
+    /// if the target lacks that file.
+    fn new_acl_file(&self, _root: &Record, _: WriteOptions<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
     /// Whether a counter can only be advanced step by step.
     fn needs_counter_steps(&self) -> bool {
         false

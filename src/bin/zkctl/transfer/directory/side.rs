@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::acl_file::DirectoryAcls;
-use super::layout::{DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
+use super::layout::{ACL, DATA, Directory, EXCLUDE, FileAbove, INCOMPLETE, TEMPORARY};
 use super::layout::{at, child_names, directories, invalid, node_file};
 use super::lock::TargetLock;
-use super::write::{DirectoryWriter, LINK_STAYS};
+use super::write::{DirectoryWriter, LINK_STAYS, is_backup, is_open_root};
 use super::{exclude_file, mark, read};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -186,6 +186,17 @@ impl Target for DirectorySide {
     fn is_unfinished(&self, update: &Update) -> Result<bool, Failure> {
         let root = &self.directory.path;
         Ok(update.old.path.is_empty() && is_empty(root)? && root.join(INCOMPLETE).exists())
+    }
+
+    fn new_acl_file(
+        &self,
+        root: &Record,
+        options: WriteOptions<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let is_added = is_open_root(root, options.has_open_root)
+            && is_backup(&self.directory, options.goal)
+            && !DirectoryAcls::has_file_for_root(&self.directory)?;
+        Ok(is_added.then(|| format!("{}/{ACL}", self.directory.name)))
     }
 
     fn writer(

@@ -256,9 +256,7 @@ impl<'a> DirectoryWriter<'a> {
                 }
             }
             None => {
-                if let Some(acl) = new.stated_acl() {
-                    self.has_open_root = same_acl(Some(acl), None);
-                }
+                self.has_open_root = is_open_root(new, self.has_open_root);
                 let acl = &self.acls_above.own;
                 InheritedAcl { now: acl.clone(), later: acl.clone() }
             }
@@ -358,8 +356,7 @@ impl Writer for DirectoryWriter<'_> {
         }
         let has_root = !self.open.is_empty();
         self.leave(None)?;
-        // An existing checkout has settings that people edit, and is no backup.
-        if has_root && self.goal == Goal::Mirror && !self.directory.is_in_checkout() {
+        if has_root && is_backup(self.directory, self.goal) {
             self.state_open_root()?;
         }
         if let Some(file) = &self.excluded_file {
@@ -486,6 +483,16 @@ impl InheritedAcl {
     fn changes(&self) -> bool {
         !same_acl(self.now.as_deref(), self.later.as_deref())
     }
+}
+
+/// Whether the root of a copy is open. `by_default` applies if the source states no ACL for it.
+pub(super) fn is_open_root(root: &Record, by_default: bool) -> bool {
+    root.stated_acl().map_or(by_default, |acl| same_acl(Some(acl), None))
+}
+
+/// Whether an existing directory is a backup. A checkout is none, because people edit its settings.
+pub(super) fn is_backup(directory: &Directory, goal: Goal) -> bool {
+    goal == Goal::Mirror && !directory.is_in_checkout()
 }
 
 fn hash(data: &[u8]) -> u64 {
