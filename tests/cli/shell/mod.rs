@@ -3,3 +3,4 @@
 mod basics;
 mod history;
 mod pastes;
+mod signals;
