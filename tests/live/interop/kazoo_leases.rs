@@ -61,7 +61,7 @@ fn kazoo_with_a_wrong_clock_takes_over_and_the_fence_shows_it() {
     // this crate's lease as ended.
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "-3600"]), "False");
     assert_eq!(python.ask(&["lease", "/lock", "600", "python", "3600"]), "True");
-    assert!(held.is_held(), "nobody told us");
+    eventually("the holder notices", patience(), || !held.is_held());
     let theirs = ours.holder().expect("answered").expect("one");
     assert!(theirs.fence > held.fence(), "a resource that compares fences refuses ours");
     assert!(held.renew().expect("answered").is_none());

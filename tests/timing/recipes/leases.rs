@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::recipes::lease::HeldLease;
 use zookeeper_blocking::recipes::{Lease, MultiLease};
 use zookeeper_blocking::testing::{Direction, Operation, Trigger};
-use zookeeper_blocking::{Applied, Client};
+use zookeeper_blocking::{Applied, Client, Version};
 
-use super::env::{LIMIT, TestEnv, ms, patience};
+use super::env::{LIMIT, PROMPTLY, TestEnv, ms, patience};
 use crate::in_virtual_time;
 use crate::support::proxy::{Act, Pick, Way};
 use crate::support::wait::eventually;
@@ -159,5 +159,83 @@ fn lease_that_ends_before_its_reply_is_taken_once_more() {
 
         network.delay(Direction::ToClient, LIMIT);
         assert!(lease.try_acquire().expect_err("each attempt is too slow").is_timeout());
+    });
+}
+
+#[test]
+fn holder_notices_that_its_record_was_deleted() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let (ann, operator) = (env.client(), env.client());
+        let slots = MultiLease::new(&ann, "/slots", 2, LONG).expect("legal");
+        let first = take(&lease(&ann, "ann", LONG)).expect("free");
+        let renewed = first.renew().expect("answered").expect("ours");
+        let guards = [first, renewed, slots.acquire().expect("free")];
+        assert!(guards.iter().all(HeldLease::is_held));
+        for record in ["/lock/lease_holder", "/slots/0/lease_holder"] {
+            operator.delete(record, Version::Any).expect("there");
+        }
+        thread::sleep(PROMPTLY);
+        assert_eq!(guards.each_ref().map(HeldLease::is_held), [false; 3]);
+        assert_eq!(ann.watch_count(), 0, "a lost guard stops watching");
+
+        let again = take(&lease(&ann, "ann", LONG)).expect("free");
+        thread::sleep(patience());
+        assert!(again.is_held() && !guards[1].is_held());
+    });
+}
+
+#[test]
+fn first_poll_after_long_work_knows_of_the_deletion() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        for is_busy in [false, true] {
+            let (ann, operator) = (env.client(), env.client());
+            let held = take(&lease(&ann, "ann", LONG)).expect("free");
+            operator.delete("/lock/lease_holder", Version::Any).expect("there");
+            for _ in 0..100 {
+                thread::sleep(ms(200));
+                if is_busy {
+                    ann.set_data("/", "", Version::Any).expect("there");
+                }
+            }
+            assert!(!held.is_held(), "busy: {is_busy}");
+        }
+    });
+}
+
+#[test]
+fn holder_that_was_cut_off_notices_the_next_holder() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let proxy = env.proxy();
+        let ((ann, session), bob) = (env.doomed(&proxy), env.client());
+        let old = take(&lease(&ann, "ann", LONG)).expect("free");
+        await_record_alone(&env);
+        proxy.refuse();
+        proxy.cut();
+        bob.delete("/lock/lease_holder", Version::Any).expect("there");
+        let new = take(&lease(&bob, "bob", LONG)).expect("free");
+        env.expire(&proxy, session);
+        eventually("the old holder notices", patience(), || !old.is_held());
+        assert!(new.is_held());
+    });
+}
+
+#[test]
+fn lease_stays_held_through_renewals_an_expiry_and_the_close_of_its_client() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let client = env.client();
+        let first = take(&lease(&client, "ann", LONG)).expect("free");
+        let second = first.renew().expect("answered").expect("ours");
+        assert!(first.is_held());
+        env.zk.expire(client.session_id()).expect("the session lives");
+        thread::sleep(patience());
+        drop(take(&lease(&client, "ann", LONG)).expect("ours"));
+        thread::sleep(PROMPTLY);
+        client.close().expect("closed");
+        thread::sleep(PROMPTLY);
+        assert!(first.is_held() && second.is_held());
     });
 }

@@ -75,7 +75,8 @@ fn lease_costs_three_round_trips() {
         let (proxy, client) = far(&TestEnv::new(sim));
         let lease = Lease::new(&client, "/lease", HOUR).expect("legal");
         let take = || lease.try_acquire().expect("answered").expect("ours");
-        let _first = take();
+        // A guard that is kept would read its record in the background, which confuses the count.
+        drop(take());
         assert_eq!(trips_before_release(&proxy, take), 3);
     });
 }
