@@ -23,8 +23,7 @@
 //!
 //! # What they promise
 //! Each update is computed from the value that it replaces, so concurrent updates do not overwrite
-//! each other. It is applied once or not at all, except after a [late
-//! write](crate::guide::ensemble_limits#late-writes). If a lost connection leaves the outcome
+//! each other. It is applied once or not at all. If a lost connection leaves the outcome
 //! unknown, [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
 //! A read cannot tell more, and another call can apply the change twice; see [what to
 //! do](crate::guide::failure#an-outcome-is-unknown).
