@@ -139,6 +139,16 @@ pub(crate) fn must_confirm_absence(is_synced: bool, state: SessionState) -> bool
     !is_synced && state != SessionState::ReadOnly
 }
 
+/// Whether an update must confirm that its node is still the same before it writes.
+///
+/// A node that was deleted and created again can have the same version, and only a read can compare
+/// the czxid. The confirmation leaves a gap of one round trip, so it helps only if the caller's
+/// function took longer than the read: after a read of 1 ms and a function of 20 ms, it shortens the
+/// gap from 21 ms to 1 ms.
+pub(crate) fn must_confirm_node(read_time: Duration, function_time: Duration) -> bool {
+    function_time > read_time
+}
+
 /// Interprets the reply to the `sync` that begins a session. If the server has no quorum, or
 /// refuses with a permanent error, this succeeds, and the reader continues with the data that this
 /// server has.

@@ -22,9 +22,10 @@
 //! ```
 //!
 //! # What they promise
-//! Each update is computed from the value that it replaces, so concurrent updates do not overwrite
-//! each other. It is applied once or not at all. If a lost connection leaves the outcome
-//! unknown, [`Error::applied`](crate::Error::applied) returns [`Unknown`](crate::Applied::Unknown).
+//! An update writes only if the node still has the version that it has read, so concurrent updates
+//! do not overwrite each other. It is applied once or not at all. If a lost connection leaves the
+//! outcome unknown, [`Error::applied`](crate::Error::applied) returns
+//! [`Unknown`](crate::Applied::Unknown).
 //! A read cannot tell more, and another call can apply the change twice; see [what to
 //! do](crate::guide::failure#an-outcome-is-unknown).
 //!
@@ -35,6 +36,15 @@
 //! That a value stays if a recipe below its path has created its node as a
 //! [container](crate::Client::with_container_parents). The server deletes such a node with its last
 //! child.
+//!
+//! # A node that is created again
+//! A node that an operator deletes and creates again starts at version 0, which the old node may have
+//! had too. So if the function of an update takes longer than the read before it, the update checks
+//! the node once more, and starts over if it was replaced.
+//!
+//! A replacement between the last read and the write is still overwritten, because servers compare
+//! only versions. That gap is one or two round trips, unless the write has to wait for a connection.
+//! To rule it out, set the node's data instead of deleting the node.
 //!
 //! # Layout
 //!

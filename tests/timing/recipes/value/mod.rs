@@ -3,6 +3,7 @@
 mod basics;
 mod configurations;
 mod defaults;
+mod slow_updates;
 mod stored_numbers;
 
 use super::env;
