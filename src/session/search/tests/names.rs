@@ -380,3 +380,25 @@ fn slow_attempt_outlasts_the_next_slow_lookup() {
     net.names = NameServer::Answers(ms(5_000));
     assert_eq!(net.run_until_connected(ms(7_100)), Some(at(1)));
 }
+
+#[test]
+fn address_of_an_earlier_unanswered_write_is_avoided_for_ten_seconds() {
+    let returns_to_first = |seed, pause| {
+        let mut net = Net::connected_seeded(by_name(1), ms(20_000), seed);
+        net.peers = (1..=3).map(|n| (at(n), Peer::Serves)).collect();
+        net.addresses.insert("zk1".into(), vec![at(1), at(2), at(3)]);
+        let [second, third] = [DisconnectCause::Unusable, DisconnectCause::Closed].map(|cause| {
+            let mut session = net.session();
+            (session.has_unanswered_write, session.forwarded_write_at) = (true, Some(net.now));
+            (net.start, net.greeted) = (net.now, None);
+            net.search.lost(cause, "lost", session, net.now);
+            let address = net.run_until_connected(ms(2_000)).expect("each server serves");
+            net.now += pause;
+            address
+        });
+        assert!(second != at(1) && third != second, "seed {seed}");
+        third == at(1)
+    };
+    assert!(!(0..40).any(|seed| returns_to_first(seed, ms(9_000))));
+    assert!((0..40).any(|seed| returns_to_first(seed, ms(11_000))));
+}
