@@ -98,3 +98,29 @@ fn program_that_has_missed_nothing_gets_no_call() {
         }
     });
 }
+
+#[test]
+fn callback_of_the_same_handle_does_not_hide_a_missed_change() {
+    in_virtual_time(|sim| {
+        let (zk, limit) = open(sim);
+        let early = Calls::of(&limit);
+        assert_eq!(*limit.get(), 1);
+        set(&zk, 2);
+        assert_eq!(Calls::of(&limit).take(), [2]);
+        assert_eq!(early.take(), [2]);
+        assert_eq!(Calls::of(&limit).take(), [0; 0], "each first call needs its own outdated get");
+    });
+}
+
+#[test]
+fn program_that_polls_and_restarts_at_each_call_restarts_once() {
+    in_virtual_time(|sim| {
+        let (zk, limit) = open(sim);
+        let first_run = Calls::of(&limit);
+        assert_eq!(*limit.get(), 1);
+        set(&zk, 2);
+        assert_eq!(first_run.take(), [2]);
+        drop(first_run);
+        assert_eq!(Calls::of(&limit).take(), [0; 0]);
+    });
+}
