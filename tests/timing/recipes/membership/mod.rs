@@ -3,5 +3,6 @@
 mod kept_nodes;
 mod members;
 mod repeated_keeps;
+mod shared_nodes;
 
 use super::env;
