@@ -38,6 +38,7 @@ cases! {
         credentials_are_completed_outside_every_lock
         nothing_reaches_outside_a_chroot
         transaction_with_a_bad_path_is_refused
+        transaction_that_is_not_sent_has_its_error_in_each_result
         transaction_fills_what_its_operations_name
         empty_transaction_is_done
         results_may_be_unwanted

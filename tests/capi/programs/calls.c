@@ -60,6 +60,26 @@ static void transaction_with_a_bad_path_is_refused(void) {
     zookeeper_close(zh);
 }
 
+static void transaction_that_is_not_sent_has_its_error_in_each_result(void) {
+    zoo_op_t ops[3];
+    zoo_op_result_t results[3];
+    zhandle_t *zh = open_handle();
+    const int codes[] = {ZBADARGUMENTS, ZUNIMPLEMENTED, ZINVALIDSTATE};
+    for (int cause = 0; cause < 3; cause++) {
+        int code = codes[cause];
+        for (int i = 0; i < 3; i++) zoo_check_op_init(&ops[i], "/", -1);
+        if (code == ZBADARGUMENTS) zoo_delete_op_init(&ops[1], "/a//b", -1);
+        if (code == ZUNIMPLEMENTED) ops[1].type = 999;
+        if (code == ZINVALIDSTATE) zookeeper_close(zh);
+        for (int waits = 0; waits < 2; waits++) {
+            memset(results, 0, sizeof results);
+            check_rc(waits ? zoo_multi(zh, 3, ops, results) : zoo_amulti(zh, 3, ops, results, on_void, NULL), code, "the call");
+            for (int i = 0; i < 3; i++) check_rc(results[i].err, code, "a result");
+        }
+    }
+    check(completions == 0, "a completion was called");
+}
+
 static void transaction_fills_what_its_operations_name(void) {
     char first[50] = "", cut[6] = "";
     struct Stat stat = {0};
@@ -238,6 +258,7 @@ static const struct named cases[] = {
     CASE(credentials_are_completed_outside_every_lock),
     CASE(nothing_reaches_outside_a_chroot),
     CASE(transaction_with_a_bad_path_is_refused),
+    CASE(transaction_that_is_not_sent_has_its_error_in_each_result),
     CASE(transaction_fills_what_its_operations_name),
     CASE(empty_transaction_is_done),
     CASE(results_may_be_unwanted),
