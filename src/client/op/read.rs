@@ -207,7 +207,9 @@ impl Operation for GetAcl<'_> {
 /// Each item succeeds or fails independently. The request as a whole can fail like any other, for
 /// example if a path is invalid or the reply is too large. Since 3.9.7 and 3.8.8, servers refuse more than
 /// 1,000 items or 64 MiB of results by default, with
-/// [`Code::BadArguments`](crate::Code::BadArguments). For the data of many nodes,
+/// [`Code::BadArguments`](crate::Code::BadArguments). That reply still contains the results up to the
+/// limit, so the error is [`Error::TooLarge`](crate::Error::TooLarge) instead if they exceed
+/// [`max_reply`](crate::ClientBuilder::max_reply), which is 64 MiB by default too. For the data of many nodes,
 /// [`Client::get_many`](crate::Client::get_many) is simpler.
 #[derive(Clone, Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]

@@ -122,3 +122,15 @@ fn explicit_multi_read_gets_the_refusal_without_a_reconnect() {
         read_beyond_the_limits(&zk, &proxy);
     }
 }
+
+#[test]
+fn refusal_with_more_results_than_the_client_accepts_is_too_large() {
+    let chroot = chroot_with_nodes();
+    let proxy = limited_proxy(&chroot, (usize::MAX, 10 * NODE_LEN));
+    let zk = through(&proxy, &chroot).max_reply(5 * NODE_LEN).connect().expect("serves");
+    let all = (0..NODES).fold(op::MultiRead::new(), |all, n| all.get_data(format!("/{n}")));
+    let error = zk.call(all).expect_err("beyond the limit");
+    assert!(matches!(error, Error::TooLarge { .. }), "{error}");
+    zk.get_data("/0").expect("there");
+    assert_eq!(proxy.counts().to_server.handshakes, 1);
+}

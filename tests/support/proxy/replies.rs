@@ -28,10 +28,19 @@ impl ReplyChanges {
                 if data + children > max_reads || reply.len() > max_bytes =>
             {
                 seen.err = code::BAD_ARGUMENTS;
-                *reply = Out::new().i32(seen.xid).i64(seen.zxid).i32(seen.err).framed();
+                // Behind the header, Apache sends what it has collected up to the limit in bytes.
+                let body_end = if data + children > max_reads { 0 } else { max_bytes };
+                let body = reply.get(HEADER_END..body_end).unwrap_or_default();
+                let header = Out::new().i32(seen.xid).i64(seen.zxid).i32(seen.err).framed();
+                *reply = [&header, body].concat();
+                let len = u32::try_from(reply.len() - 4).expect("shorter than before");
+                reply[..4].copy_from_slice(&len.to_be_bytes());
                 seen.bytes = reply.len();
             }
             _ => {}
         }
     }
 }
+
+/// Where the body of a reply begins: behind its length, xid, zxid and error code.
+const HEADER_END: usize = 20;
