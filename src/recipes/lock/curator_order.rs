@@ -61,6 +61,11 @@ pub(super) fn is_second_name(name: &str) -> bool {
     name.starts_with('f') && has_hex_id(name) && ContenderName::parse(name, &kazoo).is_none()
 }
 
+/// Whether Go's `zk.Lock` has written this name. It is like Curator's, but its id has no dashes.
+pub(super) fn is_of_go(name: &str) -> bool {
+    name.strip_prefix("_c_").is_some_and(has_hex_id)
+}
+
 fn has_hex_id(name: &str) -> bool {
     name.bytes().take_while(u8::is_ascii_hexdigit).count() == 32
 }

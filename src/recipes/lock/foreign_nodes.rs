@@ -76,6 +76,10 @@ fn mismatch(name: &str, own_mark: &str, own_name: Option<&str>) -> Option<Mismat
     if curator_order::is_first_name(name) || curator_order::is_second_name(name) {
         return None;
     }
+    // Go reads the number of every name in Kazoo's style, so unlike Curator it waits for a reader.
+    if own_mark == NamePattern::KAZOO_READ.text && curator_order::is_of_go(name) {
+        return None;
+    }
     let has_name = |family: &&NameFamily| family.marks.iter().any(|mark| prefix.ends_with(mark));
     if let Some(family) = FAMILIES.iter().find(has_name) {
         let is_own = family.marks.iter().any(|mark| mark.trim_start_matches('-') == own_mark);

@@ -77,6 +77,24 @@ fn matching_contenders_and_other_children_cause_no_warning() {
 }
 
 #[test]
+fn reader_is_warned_of_a_mutex_of_curator_but_not_of_go() {
+    alone(test_name!("reader_is_warned_of_a_mutex_of_curator_but_not_of_go"), || {
+        let warnings = warnings();
+        let env = TestEnv::new();
+        let client = env.client();
+        for (path, id, count) in [
+            ("/go", "5f0c1b2a9d3e4f60718293a4b5c6d7e8", 0),
+            ("/curator", "5f0c1b2a-9d3e-4f60-7182-93a4b5c6d7e8", 1),
+        ] {
+            create_sequential(&client, path, &format!("_c_{id}-lock-"));
+            let reader = ReadLock::new(&client, path).expect("legal");
+            assert!(reader.try_acquire().expect("answered").is_none());
+            assert_eq!(warnings().len(), count, "{path}");
+        }
+    });
+}
+
+#[test]
 fn client_warns_of_at_most_32_paths() {
     alone(test_name!("client_warns_of_at_most_32_paths"), || {
         let warnings = warnings();
