@@ -5,7 +5,7 @@
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::client::Client;
 use crate::client::call::Call;
@@ -79,6 +79,13 @@ impl HoldReport {
     pub(crate) fn lose(&self, loss: Loss) {
         if let Some(holding) = &self.0 {
             holding.lose(loss);
+        }
+    }
+
+    /// Reports that work under the hold has failed after `duration`. The hold goes on.
+    pub(crate) fn fail(&self, duration: Duration) {
+        if let Some(holding) = &self.0 {
+            holding.subject.report(RecipeChange::Failed, duration);
         }
     }
 

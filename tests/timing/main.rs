@@ -19,6 +19,9 @@ mod guide;
 #[allow(dead_code, reason = "these tests use only a part of it")]
 mod fixtures;
 
+#[path = "../live/fixtures/shards.rs"]
+mod shards_ledger;
+
 use test_support as support;
 
 /// Runs `test` in virtual time, with several seeds.

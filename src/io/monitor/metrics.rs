@@ -91,6 +91,7 @@ impl Monitor for MetricsMonitor {
         let name = match event.change {
             RecipeChange::Acquired | RecipeChange::NotAcquired => "zookeeper_recipe_wait_seconds",
             RecipeChange::Released | RecipeChange::Lost(_) => "zookeeper_recipe_hold_seconds",
+            RecipeChange::Failed => return,
         };
         histogram!(name, labels(event.client, &[recipe])).record(event.duration);
     }

@@ -184,15 +184,17 @@ pub struct RecipeEvent<'a> {
     pub client: Option<&'a str>,
     /// The session of the holder. For `NotAcquired`, it is the client's current session, or 0.
     pub session_id: i64,
-    /// `lock`, `read_lock`, `write_lock`, `semaphore` or `election`.
+    /// `lock`, `read_lock`, `write_lock`, `semaphore`, `election` or `shards`.
     pub recipe: &'static str,
-    /// The recipe's path, relative to the chroot of its handle.
+    /// The recipe's path, relative to the chroot of its handle. For an item of
+    /// [`Shards`](crate::recipes::Shards), it is `<path>/claims/<item>`.
     pub path: &'a str,
     /// The holder's [fencing token](crate::recipes::lock::Hold::fence). `None` for `NotAcquired`.
     pub fence: Option<i64>,
     /// What has happened.
     pub change: RecipeChange,
-    /// How long the lock was awaited (`Acquired`, `NotAcquired`) or held (`Released`, `Lost`).
+    /// How long the lock was awaited (`Acquired`, `NotAcquired`) or held (`Released`, `Lost`), or
+    /// how long the work had run (`Failed`).
     pub duration: Duration,
 }
 
@@ -223,16 +225,20 @@ pub enum RecipeChange {
     /// The lock was lost before its release. The end of the session is reported at once, and a
     /// deleted node when the [guard finds out](crate::recipes::lock::Hold#if-the-node-is-deleted).
     Lost(Loss),
+    /// The work on an item of [`Shards`](crate::recipes::Shards#if-the-work-fails) has failed. The
+    /// member keeps the item, and retries the work.
+    Failed,
 }
 
 impl RecipeChange {
-    /// Returns `acquired`, `not_acquired`, `released` or `lost`, for labels.
+    /// Returns `acquired`, `not_acquired`, `released`, `lost` or `failed`, for labels.
     pub fn name(self) -> &'static str {
         match self {
             Self::Acquired => "acquired",
             Self::NotAcquired => "not_acquired",
             Self::Released => "released",
             Self::Lost(_) => "lost",
+            Self::Failed => "failed",
         }
     }
 }

@@ -75,12 +75,16 @@ pub(crate) fn read_chosen(
     call: &Call<'_>,
     choose: impl for<'n> Fn(&'n ChildNames) -> Vec<&'n str>,
 ) -> Result<Vec<Child>> {
-    let names = list_sorted(target, call)?;
+    read_named(target, call, &choose(&list_sorted(target, call)?))
+}
+
+/// Reads the children with these `names` in one round trip, and leaves out those that are gone.
+pub(crate) fn read_named(target: &Target, call: &Call<'_>, names: &[&str]) -> Result<Vec<Child>> {
     let submit = |name| {
         let read = op::GetData::new(target.below(name));
         Ok((name, call.submit(&target.client, read)?))
     };
-    let reads: Vec<_> = choose(&names).into_iter().map(submit).collect::<Result<_>>()?;
+    let reads: Vec<_> = names.iter().copied().map(submit).collect::<Result<_>>()?;
     let mut children = Vec::with_capacity(reads.len());
     for (name, read) in reads {
         children.extend(match call.wait(read) {
@@ -118,7 +122,8 @@ fn child_from_reply(
     }
 }
 
-fn list_sorted(target: &Target, call: &Call<'_>) -> Result<ChildNames> {
+/// Like [`names`], as part of `call`.
+pub(crate) fn list_sorted(target: &Target, call: &Call<'_>) -> Result<ChildNames> {
     match call.read(&target.client, op::GetChildren::new(&*target.path)) {
         Err(error) if error.is_no_node() => Ok(ChildNames::default()),
         names => names.map(|mut names| {

@@ -51,6 +51,8 @@ enum WatchRenewal {
     /// The request that sets the watch has no reply yet.
     InFlight,
     Scheduled(Reread),
+    /// The recipe follows the node itself, and reports the deletion.
+    Never,
 }
 
 #[derive(Debug)]
@@ -84,6 +86,11 @@ impl NodeProbe {
         self.hooks().note_acquired();
     }
 
+    pub(super) fn leave_watch_to_recipe(&self) {
+        *self.watch_renewal.lock() = WatchRenewal::Never;
+        self.deletion_watch();
+    }
+
     pub(super) fn is_watched(&self) -> bool {
         self.watch.get().is_some()
     }
@@ -100,7 +107,7 @@ impl NodeProbe {
     pub(super) fn is_watched_on(&self, connection: u64) -> bool {
         match *self.watch_renewal.lock() {
             WatchRenewal::Scheduled(reread) => reread.reports_deletion_on(connection),
-            WatchRenewal::Due | WatchRenewal::InFlight => false,
+            WatchRenewal::Due | WatchRenewal::InFlight | WatchRenewal::Never => false,
         }
     }
 
@@ -129,6 +136,7 @@ impl NodeProbe {
     pub(super) fn next_renewal(&self) -> Deadline {
         match *self.watch_renewal.lock() {
             WatchRenewal::Scheduled(reread) => reread.deadline(),
+            WatchRenewal::Never => Deadline::NEVER,
             // The request that sets the watch may fail, and its reply wakes no thread. So poll
             // again after a while.
             WatchRenewal::Due | WatchRenewal::InFlight => {
@@ -193,7 +201,7 @@ impl NodeProbe {
         let mut renewal = self.watch_renewal.lock();
         let is_due = match &*renewal {
             WatchRenewal::Due => true,
-            WatchRenewal::InFlight => false,
+            WatchRenewal::InFlight | WatchRenewal::Never => false,
             WatchRenewal::Scheduled(reread) => is_due(reread),
         };
         if is_due {
@@ -206,7 +214,9 @@ impl NodeProbe {
 
 impl GuardHook for NodeProbe {
     fn on_connected(&self) {
-        self.check_exists();
+        if !matches!(*self.watch_renewal.lock(), WatchRenewal::Never) {
+            self.check_exists();
+        }
     }
 
     fn needs_watch(&self) -> bool {

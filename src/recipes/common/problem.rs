@@ -48,6 +48,10 @@ impl Problem {
         summary: "discovery skips records",
         cure: "Write them in Curator's format and let this client read them, or delete them",
     };
+    pub(crate) const SLOW_STOP: Self = Self {
+        summary: "the work on an item does not stop",
+        cure: "The item cannot move until the work returns. Check `Hold::should_stop` between steps",
+    };
     pub(crate) const TAKEN_NAME: Self = Self {
         summary: "another session has had the name for long",
         cure: "Give each process its own name, or stop the other process",

@@ -90,9 +90,15 @@ impl Sequencer {
     }
 
     /// Returns the path of the lock, which is the same for all its holders, with the chroot of the
-    /// holder's client. For a semaphore in Curator's style, it ends in `/leases`.
+    /// holder's client. For a semaphore in Curator's style, it ends in `/leases`. For an item of
+    /// [`Shards`](crate::recipes::Shards), it ends in `/claims/<item>`.
     pub fn lock_path(&self) -> &str {
-        path::parent(&self.path).unwrap_or("/")
+        let parent = path::parent(&self.path).unwrap_or("/");
+        // The claims of all items have one parent, but each item has its own order of fences.
+        match self.path.rsplit_once('@') {
+            Some((item, _)) if item.len() > parent.len() && path::name(parent) == "claims" => item,
+            _ => parent,
+        }
     }
 
     /// Asks the servers whether the lock is still held. It takes one round trip, and costs the
@@ -205,6 +211,16 @@ mod tests {
         let read: Sequencer = "2c/app/lock/n__lock__0000000003".parse().expect("legal");
         assert_eq!((read.fence(), read.path()), (0x2c, "/app/lock/n__lock__0000000003"));
         assert_eq!(read.lock_path(), "/app/lock");
+    }
+
+    #[test]
+    fn each_item_of_shards_has_its_own_lock_path() {
+        for (text, lock_path) in [
+            ("2c/app/claims/a@b@0123456789abcdef-7", "/app/claims/a@b"),
+            ("2c/a@b/claims/n__lock__0000000003", "/a@b/claims"),
+        ] {
+            assert_eq!(text.parse::<Sequencer>().expect("legal").lock_path(), lock_path);
+        }
     }
 
     #[test]

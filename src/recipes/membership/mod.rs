@@ -6,7 +6,8 @@
 //! | a list of processes with short identifiers, read in one round trip | [`ShallowParty`] |
 //! | a list of processes with unique names, and data such as an address | [`GroupMember`] |
 //! | a live list of the members, with who joined and who left | [`MemberCache`], from [`Party::open_cache`] |
-//! | to divide a set of items among the processes | [`Partitioner`] |
+//! | to divide items, such as shards or tenants, among the processes | [`Shards`] |
+//! | the same, in a fleet that includes Kazoo's `SetPartitioner` | [`Partitioner`] |
 //! | one node of your own that exists as long as your process | [`PersistentNode`] |
 //! | to find a service by its name | [`Discovery`](crate::recipes::Discovery) |
 //!
@@ -24,7 +25,7 @@
 //!
 //! `join` waits for the servers. [`start`](Party::start) returns at once and joins in the
 //! background, so that a service can start while no server can be reached. All members of one
-//! client use its [shared thread](crate::recipes#the-shared-thread).
+//! client use its [shared thread](crate::recipes#the-shared-thread), except those of [`Shards`].
 //!
 //! # What they promise
 //! A member joins again automatically if its session expires, or if somebody deletes its node.
@@ -44,7 +45,9 @@
 //! | [`GroupMember`] | `<path>/<identifier>`, ephemeral | the member's | Curator `GroupMember` |
 //! | [`PersistentNode`] | `<path>`, ephemeral by default | yours | Curator `PersistentNode` |
 //! | [`PersistentNode::ttl`] | `<path>`, a container, and `<path>/touch`, which expires | yours | Curator `PersistentTtlNode` |
-//! | [`Partitioner`] | `<path>/party`, a [`ShallowParty`], and `<path>/locks/<item>`, a [`Lock`](crate::recipes::Lock) each | | Kazoo `SetPartitioner` |
+//! | [`Shards`] | `<path>/members/<name>@<16 hex>-<number>`, ephemeral | `items/<item>/<item>/…` or `children<path>` | |
+//! | | `<path>/claims/<item>@<16 hex>-<number>`, ephemeral; an item's oldest claim owns it | the member's name | |
+//! | [`Partitioner`] | `<path>/party`, a [`ShallowParty`], and `<path>/locks/<item>`, a [`Lock`](crate::recipes::Lock) each | the identifier | Kazoo `SetPartitioner` |
 
 pub(crate) mod group;
 mod keeper_round;
@@ -58,6 +61,7 @@ pub(crate) mod partitioner;
 pub(crate) mod party;
 mod party_watch;
 pub(crate) mod persistent_node;
+mod shards;
 mod shared_ownership;
 
 pub use group::GroupMember;
@@ -67,3 +71,6 @@ pub use partition::{Partition, PartitionState};
 pub use partitioner::{PartitionMember, Partitioner};
 pub use party::{Membership, Party, ShallowParty};
 pub use persistent_node::{KeptNode, PersistentNode, Presence};
+pub use shards::member::ShardMember;
+pub use shards::shares::MemberShare;
+pub use shards::{Shards, ShardsBuilder};

@@ -1,6 +1,7 @@
 //! Every recipe, with every fault at each of its requests: lost, answered late, refused
 //! temporarily, overtaken by another client. A new recipe gets a test here first.
 
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use zookeeper_blocking::recipes::value::from_text;
@@ -8,8 +9,8 @@ use zookeeper_blocking::recipes::{
     AtomicValue, Barrier, Cache, ChildrenWatch, Configuration, Counter, DataWatch, DelayedLock,
     Discovery, DoubleBarrier, Election, GroupMember, Lease, Lock, LockingQueue, Modeled,
     MultiLease, MultiLock, NameStyle, Partitioner, Party, PersistentNode, Queue, ReadLock,
-    ReentrantLock, Semaphore, ShallowParty, SharedCount, WriteLock, discovery::ServiceInstance,
-    queue::Item, queue::QueueKind, value::Codec,
+    ReentrantLock, Semaphore, ShallowParty, Shards, SharedCount, WriteLock,
+    discovery::ServiceInstance, queue::Item, queue::QueueKind, value::Codec,
 };
 use zookeeper_blocking::{Client, Result};
 
@@ -231,6 +232,26 @@ fn partitioner() {
             own.release()?;
             member.leave()?;
             Ok(count)
+        },
+        GOES_ON,
+    );
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn shards() {
+    at_every_step(
+        |zk| {
+            let (started, starts) = channel();
+            let shards = Shards::new(zk, "/r", "me")?.items(["a"]).settle(Duration::ZERO);
+            let member = shards.join(move |item, hold| {
+                let sent = started.send(item.to_owned());
+                hold.wait_stop(Duration::MAX);
+                sent
+            })?;
+            let item = starts.recv_timeout(LONG).ok();
+            member.close()?;
+            Ok(item)
         },
         GOES_ON,
     );

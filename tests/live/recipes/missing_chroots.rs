@@ -7,7 +7,7 @@ use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{
     AtomicValue, Barrier, Counter, Discovery, DoubleBarrier, Election, GroupMember, Lease, Lock,
     LockingQueue, Modeled, MultiLease, NameStyle, Partitioner, Party, PersistentNode, Queue,
-    ReadLock, Semaphore, ShallowParty, SharedCount, WriteLock,
+    ReadLock, Semaphore, ShallowParty, Shards, SharedCount, WriteLock,
 };
 use zookeeper_blocking::{Acl, Client, CreateMode, Result, op};
 
@@ -53,6 +53,9 @@ const WAYS: &[(&str, Way)] = &[
     ("bounded", |zk, acl| Queue::new(zk, P)?.acl(acl).max_items(9).put_many(["a"]).map(drop)),
     ("modeled", |zk, acl| Modeled::new(zk, P, Codec::text())?.acl(acl).put(&1).map(drop)),
     ("partitioner", |zk, acl| Partitioner::new(zk, P, "a", [1])?.acl(acl).join().map(drop)),
+    ("shards", |zk, acl| {
+        Shards::new(zk, P, "a")?.acl(acl).items([""; 0]).join(|_, _| Err("no item")).map(drop)
+    }),
     ("party", |zk, acl| Party::new(zk, P)?.acl(acl).join().map(drop)),
     ("shallow", |zk, acl| ShallowParty::new(zk, P, "a")?.acl(acl).join().map(drop)),
     ("kept", |zk, acl| PersistentNode::new(zk, P)?.acl(acl).keep().map(drop)),

@@ -11,12 +11,13 @@ use zookeeper_blocking::recipes::queue::Item;
 use zookeeper_blocking::recipes::value::{Codec, from_text};
 use zookeeper_blocking::recipes::{
     Cache, Configuration, Discovery, Election, Lease, Lock, Modeled, Partitioner, Party, Queue,
-    Semaphore,
+    Semaphore, Shards,
 };
 use zookeeper_blocking::{Acl, Client, Permissions, Result, Version, op};
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv, ms};
+use crate::shards_ledger::{Ledger, shards};
 use crate::support::wire;
 
 /// Each seed runs in a process of its own.
@@ -306,6 +307,40 @@ fn partitioner_logs_a_long_wait_for_an_item_or_a_namesake_however_it_waits() {
 }
 
 #[test]
+fn shards_log_each_lasting_problem_of_a_member_once() {
+    in_virtual_time(|sim| {
+        let (_env, client) = start(sim);
+        let ledger = Ledger::with_last_step(Duration::from_secs(200));
+        let _ann = ledger.join_as("ann", shards(&client, "ann").children_of("/tenants"));
+        client.ensure_path("/tenants/acme").expect("new");
+        assert_eq!(lines(), []);
+
+        permit(&client, "/tenants", Permissions::ADMIN);
+        assert_warned("/shards: the recipe cannot run (get_children /tenants");
+        permit(&client, "/tenants", Permissions::ALL);
+        assert_resolved("/shards");
+
+        for (node, offer, words) in [
+            ("/shards/members/bob@1-1", SECRET, "unreadable nodes are left out"),
+            ("/shards/members/ann@1-1", "items", "another session has had the name for long (ann)"),
+        ] {
+            put(&client, node, offer);
+            assert_warned(words);
+            client.delete(node, Version::Any).expect("there");
+            assert_resolved("/shards");
+        }
+
+        client.delete("/tenants/acme", Version::Any).expect("there");
+        assert_warned("/shards: the work on an item does not stop (acme)");
+        assert_resolved("/shards");
+
+        let failing = Shards::new(&client, "/other", "ann").expect("legal").items(["acme"]);
+        let _member = failing.join(|_, _| Err("no database")).expect("joined");
+        assert_warned("/other: the work on acme failed: no database");
+    });
+}
+
+#[test]
 fn deployment_with_fixed_names_logs_nothing_even_if_processes_crash() {
     in_virtual_time(|sim| {
         let (env, client) = start(sim);
@@ -322,6 +357,7 @@ fn deployment_with_fixed_names_logs_nothing_even_if_processes_crash() {
                 let peers = discovery.start_cache("web").expect("started");
                 let _latch = Election::new(&client, "/leader").expect("legal").latch(|_| {});
                 work(&client, name, &[1, 2, 3, 4], Duration::MAX);
+                let _member = Ledger::default().join(&client, name, 4);
                 loop {
                     peers.instances();
                     thread::sleep(ms(5_000));

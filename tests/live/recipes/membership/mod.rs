@@ -1,4 +1,5 @@
-//! Persistent ephemeral nodes, parties, groups and partitioners.
+//! Persistent ephemeral nodes, parties, groups, partitioners and shards.
 
 mod kept_nodes;
 mod partitioner;
+mod shards;

@@ -1,8 +1,9 @@
-//! Kept nodes, parties and partitioners.
+//! Kept nodes, parties, partitioners and shards.
 
 mod kept_nodes;
 mod members;
 mod repeated_keeps;
+mod shards;
 mod shared_nodes;
 
 use super::env;
