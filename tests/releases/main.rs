@@ -6,6 +6,7 @@
 
 #[cfg(all(target_os = "linux", feature = "cli"))]
 mod recipe_nodes;
+mod shards;
 #[cfg(feature = "serde")]
 mod stored_data;
 #[cfg(all(target_os = "linux", feature = "cli"))]
