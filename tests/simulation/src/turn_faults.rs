@@ -33,8 +33,9 @@ pub struct HandOver {
 impl HandOver {
     /// Looks for the hand-over of a lock that has just been acquired.
     fn find(world: World, event: &RecipeEvent<'_>) -> Option<Self> {
-        let deletes_contender =
-            |it: &Change| matches!(it, Change::Delete { path } if is_within(path, event.path));
+        // The claims for an item of `Shards` are no children of its path, but begin with it.
+        let is_claim = |path: &str| path.rsplit_once('@').is_some_and(|it| it.0 == event.path);
+        let deletes_contender = |it: &Change| matches!(it, Change::Delete { path } if is_within(path, event.path) || is_claim(path));
         let is_release = |entry: &HistoryEntry| entry.changes.iter().any(deletes_contender);
         let is_write = |it: &Change| matches!(it, Change::Create { .. } | Change::SetData { .. });
         let fence = event.fence?;

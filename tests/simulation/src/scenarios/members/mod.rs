@@ -4,6 +4,7 @@ mod election;
 mod kept_nodes;
 mod lease;
 mod partitioner;
+mod shards;
 mod terms;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ pub const ALL: &[Scenario<'static>] = &[
     ("lease", &lease::run),
     ("kept-nodes", &kept_nodes::run),
     ("partitioner", &partitioner::run),
+    ("shards", &shards::run),
 ];
 
 /// The time to recover. A process may have to finish a call (60 s) and a nap (40 s). A dead session
