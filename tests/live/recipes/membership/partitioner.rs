@@ -61,6 +61,16 @@ fn acquire_all<'m>(
 }
 
 #[test]
+fn lock_of_an_item_names_its_owner() {
+    let env = TestEnv::new();
+    let client = env.client();
+    let member = join(&client, "ann");
+    let _share = member.acquire().expect("alone");
+    let lock = Lock::new(&client, "/set/locks/a").expect("legal");
+    assert_eq!(lock.contenders().expect("listed")[0].identifier_text(), "ann");
+}
+
+#[test]
 fn shares_are_kazoos_slices_and_follow_the_party() {
     let env = TestEnv::new();
     let client = env.client();

@@ -117,6 +117,20 @@ fn party_that_does_not_settle_is_waited_for() {
     });
 }
 
+#[test]
+fn partitioner_that_restarts_under_its_name_stops_no_other_share_for_long() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let join = |name| Partitioner::new(&env.client(), "/set", name, 0..6)?.join();
+        let [ann, bob] = ["ann", "bob"].map(|name| join(name).expect("joined"));
+        // This share is never released, as after a crash.
+        let _dead_share = ann.acquire().expect("free");
+        let _restarted = join("ann").expect("joined");
+        let share = bob.acquire_timeout(LIMIT).expect("the same share as before");
+        assert!(share.items().eq(&[1, 3, 5]));
+    });
+}
+
 /// Each look lists all members.
 #[test]
 fn member_that_waits_long_looks_seldom() {
