@@ -211,12 +211,14 @@ fn shares_show_a_member_that_is_leaving_and_the_member_that_waits_for_it() -> Re
     assert_eq!(observer.shares()?, []);
     let last_step = Arc::new(Mutex::new(()));
     let (running, blocked) = (last_step.clone(), last_step.lock());
+    let (started, starts) = channel();
     let ann = eager(&zk, "ann", 2).join(move |_, hold: &Hold| -> Result<()> {
+        let _ = started.send(());
         hold.wait_stop(Duration::MAX);
         drop(running.lock());
         Ok(())
     })?;
-    eventually("ann works", patience(), || ann.items().len() == 2);
+    (0..2).for_each(|_| starts.recv_timeout(patience()).expect("the work starts"));
     let error = ann.close_timeout(Duration::ZERO).expect_err("the work is running");
     assert!(error.is_timeout() && error.to_string().contains("the work to stop"), "{error}");
 

@@ -298,6 +298,17 @@ fn token_or_drop_makes_the_member_leave() {
 }
 
 #[test]
+fn parents_of_the_members_and_the_claims_are_never_containers() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let zk = env.client().with_container_parents();
+        Ledger::default().join(&zk, "ann", 1).close().expect("left");
+        sleep(10 * SECOND);
+        assert_eq!(children(&env, "/shards"), ["claims", "members"]);
+    });
+}
+
+#[test]
 fn member_claims_a_lost_item_again_only_after_its_old_work_has_returned() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
