@@ -151,7 +151,7 @@ pub(crate) fn children(client: &Client, path: &str) -> Result<Vec<String>, Failu
 }
 
 /// Returns the first of the chosen children that is ephemeral, or whose kind the server hides.
-fn first_ephemeral<'n>(
+pub(crate) fn first_ephemeral<'n>(
     client: &Client,
     parent: &str,
     names: &'n [String],

@@ -48,12 +48,14 @@ elect --list /a
 elect --observe /a
 party list /a
 service find /a
+shards /f
 watch -i /a
 man
 completions bash
 ";
 
-const NODES: &str = "zkctl set -c /a/b x; zkctl set /a x";
+const NODES: &str =
+    "zkctl set -c /a/b x; zkctl set /a x; zkctl set -c /f/members x; zkctl set -c /f/claims x";
 
 #[test]
 fn command_that_only_prints_ends_with_0() {

@@ -9,4 +9,5 @@ mod lock;
 mod membership;
 mod queue;
 mod refusals;
+mod shards;
 mod value;

@@ -35,6 +35,7 @@ mod rm;
 mod serve;
 mod service;
 mod set;
+mod shards;
 mod shell;
 mod stat;
 mod status;
@@ -112,6 +113,7 @@ commands! {
     Serve(serve),
     Service(service),
     Set(set),
+    Shards(shards),
     Shell(shell),
     Stat(stat),
     Status(status),
@@ -181,6 +183,7 @@ impl Command {
             | Self::ListQuota(_)
             | Self::Ls(_)
             | Self::Owner(_)
+            | Self::Shards(_)
             | Self::Stat(_)
             | Self::Sync(_)
             | Self::Tree(_)
@@ -229,6 +232,7 @@ Coordination:
   queue    hand work to other processes   barrier  wait for other processes
   counter  update a shared counter        party    join a group, or list it
   watch    print or react to changes      service  register or find a service
+  shards   show which member of a fleet owns which items
 
 Operations:
   status   check each server's health     owner    show who owns a lock or node

@@ -4,6 +4,7 @@ use zookeeper_blocking::{Acl, Stat};
 
 use super::pager::Pager;
 use crate::escape::{escaped, is_control};
+use crate::fleet::MemberRecord;
 use crate::output::{hex_dump_within, pretty, time};
 
 pub(super) struct NodePane {
@@ -12,6 +13,8 @@ pub(super) struct NodePane {
     /// `None` until a server has answered.
     pub(super) stat: Option<Stat>,
     acl: Vec<Acl>,
+    /// The members, if the node is the path of a fleet of `Shards`.
+    pub(super) fleet: Vec<MemberRecord>,
     /// Why the node cannot be read.
     pub(super) refusal: Option<String>,
     pub(super) view: View,
@@ -21,7 +24,7 @@ pub(super) struct NodePane {
 /// How a node is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum View {
-    /// JSON and XML with line breaks, and binary data in hexadecimal.
+    /// JSON and XML with line breaks, binary data in hexadecimal, and a fleet's members.
     #[default]
     Pretty,
     Text,
@@ -38,6 +41,7 @@ impl NodePane {
             data: Vec::new(),
             stat: None,
             acl: Vec::new(),
+            fleet: Vec::new(),
             refusal: None,
             view,
             pager: Pager::default(),
@@ -56,6 +60,11 @@ impl NodePane {
         if self.view == View::PathAndAcl {
             self.pager.invalidate();
         }
+    }
+
+    pub(super) fn set_fleet(&mut self, members: Vec<MemberRecord>) {
+        self.fleet = members;
+        self.pager.invalidate();
     }
 
     pub(super) fn next_view(&mut self) {
@@ -85,6 +94,9 @@ impl NodePane {
 
     fn text(&self, width: usize) -> String {
         let text = match (self.view, std::str::from_utf8(&self.data)) {
+            (View::Pretty, _) if !self.fleet.is_empty() => escaped(
+                String::from_iter(self.fleet.iter().map(MemberRecord::paragraph)).as_bytes(),
+            ),
             (View::Hex, _) | (View::Pretty, Err(_)) => return hex_dump_within(&self.data, width),
             (View::Pretty, Ok(text)) => escaped(pretty(text).as_deref().unwrap_or(text).as_bytes()),
             (View::Text, _) => escaped(&self.data),

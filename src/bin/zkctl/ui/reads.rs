@@ -1,11 +1,13 @@
 //! Reads nodes in the background, so that the keys always work. The answers arrive as events.
 
 use std::collections::HashMap;
+use std::thread;
 
 use crossbeam_channel::Sender;
 use zookeeper_blocking::{Acl, Client, Error, Stat, op};
 
 use super::Event;
+use crate::fleet::{self, MemberRecord};
 
 /// What to read of which node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -13,6 +15,7 @@ pub(super) enum Read {
     Acl(String),
     Children(String),
     Data(String),
+    Fleet(String),
     Stat(String),
 }
 
@@ -20,6 +23,7 @@ pub(super) enum Answer {
     Acl(Vec<Acl>),
     Children(Vec<String>, Stat),
     Data(Vec<u8>, Stat),
+    Fleet(Vec<MemberRecord>),
     Stat(Option<Stat>),
 }
 
@@ -56,10 +60,10 @@ impl Reads {
         }
     }
 
-    fn submit(&self, read: Read) -> Result<(), Error> {
+    fn submit(&self, read: Read) -> Result<(), Box<dyn std::error::Error>> {
         let client = &self.client;
         let events = self.events.clone();
-        match read.clone() {
+        let submitted = match read.clone() {
             Read::Acl(path) => client.submit_with(op::GetAcl::new(path), move |answer| {
                 send(&events, read, answer.map(|(acl, _)| Answer::Acl(acl)));
             }),
@@ -75,10 +79,19 @@ impl Reads {
             Read::Data(path) => client.submit_with(op::GetData::new(path), move |answer| {
                 send(&events, read, answer.map(|(data, stat)| Answer::Data(data, stat)));
             }),
+            // This takes several requests, for which the library has only a blocking call.
+            Read::Fleet(path) => {
+                let client = client.clone();
+                thread::Builder::new().name("fleet".into()).spawn(move || {
+                    send(&events, read, fleet::read_members(&client, &path).map(Answer::Fleet));
+                })?;
+                Ok(())
+            }
             Read::Stat(path) => client.submit_with(op::Exists::new(path), move |answer| {
                 send(&events, read, answer.map(Answer::Stat));
             }),
-        }
+        };
+        Ok(submitted?)
     }
 }
 
