@@ -168,6 +168,11 @@ fn pipeline() {
 }
 
 #[test]
+fn shards() {
+    runs("shards");
+}
+
+#[test]
 fn transaction() {
     runs("transaction");
 }
