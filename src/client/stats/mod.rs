@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::client::health::Health;
 use crate::io::job_counters::JobStats;
+use crate::io::shard_counters::ShardStats;
 use crate::session::counters::{
     BUCKETS, OPERATIONS, OperationCounters, RequestOutcome, bucket_end_us,
 };
@@ -65,6 +66,8 @@ pub struct Stats {
     pub callbacks_waiting: usize,
     /// The jobs of the client's queue consumers and pools.
     pub jobs: JobStats,
+    /// The items of the client's members of [`Shards`](crate::recipes::Shards).
+    pub shards: ShardStats,
 }
 
 /// Counts the finished requests of one type of operation. Each request counts under one
@@ -136,6 +139,7 @@ impl Client {
             watches: self.watch_count(),
             callbacks_waiting: shared.events.len(),
             jobs: shared.jobs.stats(),
+            shards: shared.shards.stats(),
         }
     }
 }

@@ -18,6 +18,8 @@ impl Stats {
     /// | `zookeeper_callbacks_waiting` | gauge | | [`callbacks_waiting`](Self::callbacks_waiting) |
     /// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | [`jobs`](Self::jobs) |
     /// | `zookeeper_jobs_total` | counter | `outcome`: `succeeded`, `failed` or `dead` | [`jobs`](Self::jobs) |
+    /// | `zookeeper_shards_owned` | gauge | | [`shards`](Self::shards) |
+    /// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | [`shards`](Self::shards) |
     /// | `zookeeper_connects_total` | counter | | [`connects`](Self::connects) |
     /// | `zookeeper_disconnects_total` | counter | | [`disconnects`](Self::disconnects) |
     /// | `zookeeper_expiries_total` | counter | | [`expiries`](Self::expiries) |
@@ -142,6 +144,9 @@ const SCALAR_METRICS: &[ScalarMetric] = &[
     ("callbacks_waiting", "Tasks that wait for the event thread.", |s| s.callbacks_waiting as f64),
     ("jobs_running", "Handlers of queue consumers that are running.", |s| s.jobs.running as f64),
     ("jobs_parked", "Jobs that are deferred or wait for a retry.", |s| s.jobs.parked as f64),
+    ("shards_owned", "Items that members of a fleet own.", |s| s.shards.owned as f64),
+    ("shard_moves_total", "Items that have moved to a member.", |s| s.shards.moves as f64),
+    ("shard_failures_total", "Failures of the work on an item.", |s| s.shards.failures as f64),
     ("connects_total", "Connections that were established.", |s| s.connects as f64),
     ("disconnects_total", "Established connections that ended.", |s| s.disconnects as f64),
     ("expiries_total", "Sessions that expired.", |s| s.expiries as f64),

@@ -7,6 +7,7 @@ use metrics::{
 use crate::io::monitor::{
     Gauges, JobEvent, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent,
 };
+use crate::io::shard_counters::SHARDS_RECIPE;
 use crate::session::counters::{OPERATIONS, RequestOutcome};
 use crate::session::state::SessionState;
 
@@ -29,6 +30,8 @@ use crate::session::state::SessionState;
 /// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long a lock was held |
 /// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | the consumers' [jobs](crate::JobStats) |
 /// | `zookeeper_jobs_total` | counter | `outcome` | [jobs](JobEvent) that succeeded, failed or are dead |
+/// | `zookeeper_shards_owned` | gauge | | the [items](crate::ShardStats) that members of `Shards` own |
+/// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | the moves and failures of those items |
 ///
 /// Each series that the [alarms](crate::guide::monitoring#alarms) need exists as soon as the client
 /// has started, even during an outage: the metrics without labels, the requests with the outcome
@@ -88,10 +91,16 @@ impl Monitor for MetricsMonitor {
         let change = ("change", event.change.name());
         counter!("zookeeper_recipe_changes_total", labels(event.client, &[recipe, change]))
             .increment(1);
+        if event.recipe == SHARDS_RECIPE && event.change == RecipeChange::Acquired {
+            counter!("zookeeper_shard_moves_total", labels(event.client, &[])).increment(1);
+        }
         let name = match event.change {
             RecipeChange::Acquired | RecipeChange::NotAcquired => "zookeeper_recipe_wait_seconds",
             RecipeChange::Released | RecipeChange::Lost(_) => "zookeeper_recipe_hold_seconds",
-            RecipeChange::Failed => return,
+            RecipeChange::Failed => {
+                counter!("zookeeper_shard_failures_total", labels(event.client, &[])).increment(1);
+                return;
+            }
         };
         histogram!(name, labels(event.client, &[recipe])).record(event.duration);
     }
@@ -113,6 +122,7 @@ impl Monitor for MetricsMonitor {
         counter!("zookeeper_losses_total", labels(client, &[])).increment(gauges.new_losses);
         gauge!("zookeeper_jobs_running", labels(client, &[])).set(gauges.jobs.running as f64);
         gauge!("zookeeper_jobs_parked", labels(client, &[])).set(gauges.jobs.parked as f64);
+        gauge!("zookeeper_shards_owned", labels(client, &[])).set(gauges.shards.owned as f64);
         for (outcome, _) in gauges.jobs.by_outcome() {
             let labels = labels(client, &[("outcome", outcome.name())]);
             counter!("zookeeper_jobs_total", labels).increment(0);
@@ -136,14 +146,21 @@ fn describe() {
     describe_gauge!("zookeeper_jobs_running", "Handlers of queue consumers that are running.");
     describe_gauge!("zookeeper_jobs_parked", "Jobs that are deferred or wait for a retry.");
     describe_counter!("zookeeper_jobs_total", "Jobs that succeeded, failed or are dead.");
+    describe_gauge!("zookeeper_shards_owned", "Items that members of a fleet own.");
+    describe_counter!("zookeeper_shard_moves_total", "Items that have moved to a member.");
+    describe_counter!("zookeeper_shard_failures_total", "Failures of the work on an item.");
 }
 
 /// Creates the series that alarms need before their first event. Prometheus sees no increase in a
 /// counter that begins at 1.
 fn register(client: Option<&str>) {
-    for name in
-        ["zookeeper_connects_total", "zookeeper_disconnects_total", "zookeeper_expiries_total"]
-    {
+    for name in [
+        "zookeeper_connects_total",
+        "zookeeper_disconnects_total",
+        "zookeeper_expiries_total",
+        "zookeeper_shard_failures_total",
+        "zookeeper_shard_moves_total",
+    ] {
         counter!(name, labels(client, &[])).increment(0);
     }
     let unknown = ("outcome", RequestOutcome::Unknown.name());
@@ -153,7 +170,7 @@ fn register(client: Option<&str>) {
     for op in ["commit", "create", "delete", "set_acl", "set_data"] {
         let _ = histogram!("zookeeper_request_duration_seconds", labels(client, &[("op", op)]));
     }
-    for recipe in ["election", "lock", "read_lock", "semaphore", "write_lock"] {
+    for recipe in ["election", "lock", "read_lock", "semaphore", SHARDS_RECIPE, "write_lock"] {
         let lost = [("recipe", recipe), ("change", "lost")];
         counter!("zookeeper_recipe_changes_total", labels(client, &lost)).increment(0);
     }

@@ -20,6 +20,7 @@ use std::time::Duration;
 use crate::error::{Applied, Error};
 use crate::io::job_counters::{JobOutcome, JobStats};
 use crate::io::session_lease::Loss;
+use crate::io::shard_counters::ShardStats;
 use crate::session::counters::RequestOutcome;
 use crate::session::state::SessionState;
 
@@ -135,6 +136,8 @@ pub struct Gauges {
     pub new_losses: u64,
     /// See [`Stats::jobs`](crate::Stats::jobs).
     pub jobs: JobStats,
+    /// See [`Stats::shards`](crate::Stats::shards).
+    pub shards: ShardStats,
 }
 
 /// The result of one request; see [`Monitor::request`]. It never contains a node's data.

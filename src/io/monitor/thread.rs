@@ -51,6 +51,7 @@ impl Sampler {
             callbacks_waiting: shared.events.len(),
             new_losses: losses - self.reported_losses,
             jobs: shared.jobs.stats(),
+            shards: shared.shards.stats(),
         };
         self.reported_losses = losses;
         move |monitor, client| monitor.sampled_gauges(client, &gauges)

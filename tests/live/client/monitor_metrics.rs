@@ -2,11 +2,12 @@
 //! of its own, since the client's threads see only a global recorder.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use zookeeper_blocking::recipes::{Lock, LockingQueue, Queue};
+use zookeeper_blocking::recipes::{Lock, LockingQueue, Queue, Shards};
 use zookeeper_blocking::{MetricsMonitor, op};
 
 use crate::fixtures::clients::{builder, patience, through};
@@ -208,6 +209,38 @@ fn jobs_of_consumers_are_counted_by_the_monitor_and_in_the_stats() {
         await_jobs([1, 2, 3, 4, 1]);
         pool.close().unwrap();
         await_jobs([0, 0, 3, 4, 1]);
+        assert_described(&exporter.render());
+    });
+}
+
+#[test]
+fn items_of_shards_are_counted_by_the_monitor_and_in_the_stats() {
+    alone(test_name!("items_of_shards_are_counted_by_the_monitor_and_in_the_stats"), || {
+        let exporter = install_exporter();
+        let chroot = fresh_chroot();
+        let options = builder(&chroot.connect_string()).name("app");
+        let zk = options.monitor(MetricsMonitor::new()).connect().unwrap();
+        let await_items = |wanted: [u8; 3]| {
+            let series = ["shards_owned", "shard_moves_total", "shard_failures_total"];
+            let shows = |page: String| {
+                series.map(|name| value(&page, name, "")) == wanted.map(|it| Some(it.into()))
+            };
+            let both_show = || shows(exporter.render()) && shows(zk.stats().prometheus());
+            eventually(&format!("the items are {wanted:?}"), patience(), both_show);
+        };
+        await_items([0, 0, 0]);
+
+        let calls = AtomicUsize::new(0);
+        let member =
+            Shards::new(&zk, "/shards", "ann").unwrap().items(0..3).join(move |_, hold| {
+                if calls.fetch_add(1, Ordering::SeqCst) >= 2 {
+                    hold.wait_stop(Duration::MAX);
+                }
+                Err("the first two calls fail, and the others end at the stop")
+            });
+        await_items([3, 3, 2]);
+        member.unwrap().close().unwrap();
+        await_items([0, 3, 2]);
         assert_described(&exporter.render());
     });
 }

@@ -10,6 +10,7 @@ use crate::backoff::{Backoff, jittered};
 use crate::client::deleted_flag::DeletedFlag;
 use crate::client::session::Session;
 use crate::error::Result;
+use crate::io::job_counters::GaugeEntry;
 use crate::logging::client_log;
 use crate::path;
 use crate::recipes::common::stop::StopRequest;
@@ -89,7 +90,8 @@ impl ItemThreads {
         hold.held_node().set_stop_signal(stop.clone());
 
         let mark = WorkingMark::new(item.clone(), &self.status);
-        let run = ItemRun { work: self.work.clone(), hold, mark };
+        let _owned = session.shared().shards.count_move();
+        let run = ItemRun { work: self.work.clone(), hold, _owned, mark };
         let _worker = Worker::start("zk-shard", &session, move |worker| {
             run.run(worker);
             Ok(())
@@ -136,6 +138,7 @@ impl Drop for ItemThread {
 struct ItemRun {
     work: Arc<WorkFn>,
     hold: Hold,
+    _owned: GaugeEntry,
     mark: WorkingMark,
 }
 
@@ -151,7 +154,7 @@ impl ItemRun {
     }
 
     fn call_until_stopped(&self, worker: &WorkerContext) {
-        let Self { work, hold, mark } = self;
+        let Self { work, hold, mark, .. } = self;
         let label = hold.session().label();
         let fleet = path::parent(hold.path()).and_then(path::parent).unwrap_or_default();
         let item = &*mark.item;
@@ -171,6 +174,7 @@ impl ItemRun {
                 Ok(Err(error)) => error,
                 Err(_) => "it panicked".to_owned(),
             };
+            hold.session().shared().shards.count_failure();
             hold.report_failed_attempt(started.elapsed());
             if started.elapsed() >= WORK_BACKOFF.max {
                 backoff = Duration::ZERO;
