@@ -33,7 +33,7 @@ use crate::session::state::SessionState;
 /// | `zookeeper_shards_owned` | gauge | | the [items](crate::ShardStats) that members of `Shards` own |
 /// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | the moves and failures of those items |
 ///
-/// Each series that the [alarms](crate::guide::monitoring#alarms) need exists as soon as the client
+/// Each series that the [alerts](crate::guide::monitoring#alerts) need exists as soon as the client
 /// has started, even during an outage: the metrics without labels, the requests with the outcome
 /// `unknown`, the durations of writes, the change `lost`, and the jobs. The other series appear with their
 /// first event.
