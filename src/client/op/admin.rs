@@ -19,17 +19,16 @@ use crate::session::watches::WatchKind;
 
 pub use crate::proto::reply::AuthInfo;
 
-/// Waits until the server that the client is connected to has caught up with the leader: it has
-/// applied everything that the leader had committed when the request reached the leader. Returns
-/// the path.
+/// Waits until the client's server has caught up with the ZooKeeper leader, and returns the path.
 ///
-/// This is not a quorum operation: a former leader that does not know yet that it has been replaced
-/// can still reply.
+/// Use it before a read that should see other clients' recent writes. When it returns, the server
+/// has applied everything that the leader had committed when the request reached it.
 ///
-/// If the client's server is the leader itself, it replies without waiting. The next read can then
-/// miss a write that a follower has just confirmed.
-///
-/// [`Client::sync`](crate::Client::sync) has neither limit, but adds a record to the servers' logs.
+/// There are two gaps in this guarantee. It is not a quorum operation, so a former leader that does
+/// not yet know it was replaced can still reply. And if the client's server is itself the leader,
+/// it replies without waiting, so the next read can miss a write that a follower has just
+/// confirmed. [`Client::sync`](crate::Client::sync) has neither gap, at the cost of a record in the
+/// servers' logs.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct Sync<'a> {
@@ -43,8 +42,10 @@ pub struct GetAllChildrenNumber<'a> {
     path: Cow<'a, str>,
 }
 
-/// Returns the paths of this session's ephemeral nodes that start with a text: `/app` also finds
-/// `/application`. Requires ZooKeeper 3.6.
+/// Returns the paths of this session's ephemeral nodes that start with a prefix. Requires ZooKeeper
+/// 3.6.
+///
+/// The prefix is compared as text, so `/app` also finds `/application`.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetEphemerals<'a> {
@@ -168,8 +169,8 @@ impl Operation for WhoAmI {
 
 /// Returns the ensemble's configuration and the [`Stat`] of its node. Requires ZooKeeper 3.5.
 ///
-/// The text has one line per server and one line with the version. The client's chroot has no
-/// effect on this operation. A watch reports the next change of the list of servers.
+/// The text has one line per server and one for the version, and a watch on it reports the next
+/// change to the list of servers. The client's chroot has no effect on this operation.
 #[derive(Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct GetConfig {
@@ -236,8 +237,11 @@ impl Operation for GetConfig {
     }
 }
 
-/// Changes the servers of the ensemble. Returns the new configuration and the [`Stat`] of its node.
-/// Requires ZooKeeper 3.5, a server with `reconfigEnabled`, and a client with the necessary
+/// Changes which servers make up the ensemble, and returns the new configuration and the [`Stat`]
+/// of its node.
+///
+/// Name the servers that are `joining` or `leaving`, or replace the whole list with `members`. This
+/// requires ZooKeeper 3.5, a server with `reconfigEnabled`, and a client with the necessary
 /// permission.
 #[derive(Clone, Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]

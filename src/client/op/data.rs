@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Deref;
 
-/// The data to write to a node: bytes, borrowed or owned.
+/// The bytes to write to a node, either borrowed or owned.
 ///
-/// Converts from `&str`, `&[u8]`, `&Vec<u8>`, `b"…"`, `String`, `Vec<u8>` and similar types.
-/// Borrowed bytes are copied only once, into the request.
+/// You rarely need to name this type, because `&str`, `&[u8]`, `&Vec<u8>`, `b"…"`, `String`,
+/// `Vec<u8>` and similar types convert into it. Borrowed bytes are copied only once, into the
+/// request.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Data<'a>(Cow<'a, [u8]>);
 

@@ -201,16 +201,18 @@ impl Operation for GetAcl<'_> {
     }
 }
 
-/// Reads many nodes in one request. Returns one [`ReadOutcome`] per item, in order. Requires
+/// Reads many nodes in one request, and returns one [`ReadOutcome`] per item, in order. Requires
 /// ZooKeeper 3.6.
 ///
-/// Each item succeeds or fails independently. The request as a whole can fail like any other, for
-/// example if a path is invalid or the reply is too large. Since 3.9.7 and 3.8.8, servers refuse more than
-/// 1,000 items or 64 MiB of results by default, with
-/// [`Code::BadArguments`](crate::Code::BadArguments). That reply still contains the results up to the
-/// limit, so the error is [`Error::TooLarge`](crate::Error::TooLarge) instead if they exceed
-/// [`max_reply`](crate::ClientBuilder::max_reply), which is 64 MiB by default too. For the data of many nodes,
-/// [`Client::get_many`](crate::Client::get_many) is simpler.
+/// If you only want the data of many nodes, [`Client::get_many`](crate::Client::get_many) is
+/// simpler.
+///
+/// Each item succeeds or fails independently, but the whole request can still fail like any other,
+/// for example if a path is invalid or the reply is too large. Since 3.9.7 and 3.8.8, servers by
+/// default reject more than 1,000 items or 64 MiB of results with
+/// [`Code::BadArguments`](crate::Code::BadArguments). That reply still contains the results up to
+/// the limit, so if they exceed [`max_reply`](crate::ClientBuilder::max_reply) (also 64 MiB by
+/// default), you get [`Error::TooLarge`](crate::Error::TooLarge) instead.
 #[derive(Clone, Debug, Default)]
 #[must_use = "an operation does nothing until it is called or submitted"]
 pub struct MultiRead {
@@ -235,7 +237,7 @@ pub enum ReadOutcome {
     Children(Vec<String>),
     /// The node's data (`None` for null data) and [`Stat`].
     Data(Option<Vec<u8>>, Stat),
-    /// The server refused this read.
+    /// The server rejected this read.
     Refused(Code),
 }
 

@@ -17,7 +17,9 @@ use crate::proto::stat::Stat;
 
 /// The version that a node must have for a write to succeed.
 ///
-/// An `i32` converts to [`Version::Exactly`].
+/// Pass the version from your last read, such as `stat.version`, and the write fails with
+/// `BadVersion` if the node's version has changed since. This works because an `i32` converts to
+/// [`Version::Exactly`]. To write unconditionally, pass `Version::Any`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Version {
@@ -25,8 +27,8 @@ pub enum Version {
     Any,
     /// This version, as returned in a [`Stat`].
     ///
-    /// `Exactly(-1)` is refused with an error. In the protocol, -1 means *any version*, so the
-    /// server would overwrite the node unconditionally.
+    /// `Exactly(-1)` is rejected with an error, because -1 means *any version* in the protocol, so
+    /// the server would overwrite the node unconditionally.
     ///
     /// A node's version wraps around to -1 after about 2^32 writes. From then on, counters,
     /// `update`, bounded puts and double barriers on that node fail each time. To get past that
@@ -54,7 +56,7 @@ impl Version {
     }
 }
 
-/// Sets a node's data. Returns its new [`Stat`].
+/// Replaces a node's data and returns its new [`Stat`].
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called, submitted or committed"]
 pub struct SetData<'a> {
@@ -125,7 +127,7 @@ impl Operation for SetData<'_> {
     }
 }
 
-/// Deletes a node.
+/// Deletes a node, which must have no children.
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called, submitted or committed"]
 pub struct Delete<'a> {
@@ -187,7 +189,7 @@ impl Operation for Delete<'_> {
     }
 }
 
-/// Sets a node's ACL. Returns its new [`Stat`].
+/// Replaces a node's ACL and returns its new [`Stat`].
 #[derive(Clone, Debug)]
 #[must_use = "an operation does nothing until it is called, submitted or committed"]
 pub struct SetAcl<'a> {
