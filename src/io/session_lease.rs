@@ -25,6 +25,8 @@ use std::time::Instant;
 use crate::io::handoff::waiters::{Waiters, sleep};
 
 /// Why a session, or a guard that belongs to it, can no longer be relied on.
+///
+/// Whatever the reason, stop the work that depended on it, since another client may take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum Loss {

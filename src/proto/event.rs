@@ -6,7 +6,8 @@ use std::borrow::Cow;
 
 use super::jute::{DecodeError, Reader, Writer};
 
-/// The kind of an event.
+/// What a watch is reporting: a change to a node, or something that happened to the watch or its
+/// session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 #[doc(alias("EventType"))]

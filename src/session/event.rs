@@ -5,7 +5,10 @@ use std::sync::Arc;
 use crate::proto::event::EventKind;
 use crate::session::state::SessionState;
 
-/// An event that a watch reports, such as a change of a node or the end of the watch.
+/// An event from a watch, such as a change to a node or the end of the watch.
+///
+/// An event says what happened and to which path, but carries no data, so read the node again to
+/// get its new value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WatchedEvent {

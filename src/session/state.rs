@@ -4,7 +4,9 @@ use std::fmt;
 
 /// The state of the client's connection and session.
 ///
-/// In Kazoo and Curator, `Disconnected` is called *suspended* and `Expired` is called *lost*.
+/// A client starts as `Connecting` and spends most of its time `Connected`. When the connection
+/// breaks, it is `Disconnected` until it either resumes the session or learns that the session has
+/// `Expired`. Kazoo and Curator call `Disconnected` *suspended* and `Expired` *lost*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[doc(alias("KazooState", "KeeperState", "ConnectionState"))]
 #[non_exhaustive]
@@ -26,8 +28,8 @@ pub enum SessionState {
     /// A server reported that the session has expired. Its ephemeral nodes and watches are gone.
     ///
     /// The client also gives up a session that the servers have lost with their data, or in which
-    /// it could not log in for a whole session timeout. In the second case the nodes remain for one
-    /// more timeout.
+    /// it could not authenticate for a whole session timeout. In the second case the nodes remain
+    /// for one more timeout.
     #[doc(alias("LOST"))]
     Expired,
     /// The server rejected the credentials. No other state follows.

@@ -63,14 +63,16 @@ pub fn poll_queue<T>() -> io::Result<(PollSender<T>, PollReceiver<T>)> {
     ))
 }
 
-/// The sending end of a [`poll_queue`]. Can be cloned and shared between threads.
+/// The sending end of a [`poll_queue`], which you can clone and share between threads.
 pub struct PollSender<T> {
     items: Sender<T>,
     signal: Arc<ReadySignal>,
 }
 
-/// The receiving end of a [`poll_queue`]. Its file descriptor is readable while the queue contains
-/// items.
+/// The receiving end of a [`poll_queue`], for programs with their own event loop.
+///
+/// Its file descriptor is readable while the queue contains items, so you can poll it along with
+/// your other descriptors.
 pub struct PollReceiver<T> {
     items: Receiver<T>,
     signal: Arc<ReadySignal>,
