@@ -7,10 +7,12 @@ use crate::client::Client;
 use crate::io::session_lease::Loss;
 use crate::session::state::SessionState;
 
-/// A snapshot of a client's health, from [`Client::health`].
+/// A snapshot of a client's health, returned by [`Client::health`].
 ///
-/// Its [`Display`](fmt::Display) form is one human-readable line, such as
-/// `ready: connected to zk1:2181 for 62.0s, session 0x1000a, sure for 6.9s`.
+/// Use `is_ready` for a readiness probe and `is_alive` for a liveness probe. The
+/// [`Display`](fmt::Display) form is one line for people to read, such as
+/// `ready: connected to zk1:2181 for 62.0s, session 0x1000a, sure for 6.9s`, where "sure for" is
+/// how much longer locks are safe if no further reply arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
@@ -81,9 +83,9 @@ impl Health {
     /// [sure](Self::sure_for) of its session. Use it for a readiness probe.
     ///
     /// It turns false as soon as the connection is closed, and within the session timeout if the
-    /// server falls silent. A server that is cut off from the others is noticed as quickly while
-    /// the program [holds something](crate::ClientBuilder::sync_heartbeats), and otherwise only
-    /// when that server closes the connection.
+    /// server stops responding. A server that is cut off from the others is noticed as quickly
+    /// while the program [holds something](crate::ClientBuilder::sync_heartbeats), and otherwise
+    /// only when that server closes the connection.
     pub fn is_ready(&self) -> bool {
         self.state == SessionState::Connected && !self.sure_for.is_zero()
     }

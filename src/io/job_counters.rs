@@ -22,7 +22,7 @@ pub(crate) struct Gauge(Arc<AtomicUsize>);
 #[must_use]
 pub(crate) struct GaugeEntry(Arc<AtomicUsize>);
 
-/// The jobs of all [consumers](crate::recipes::queue::Consumer) of a client; see
+/// Job counts for all of a client's [consumers](crate::recipes::queue::Consumer), found in
 /// [`Stats::jobs`](crate::Stats::jobs).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -39,7 +39,7 @@ pub struct JobStats {
     pub dead: u64,
 }
 
-/// What has happened to a job; see [`Monitor::job`](crate::Monitor::job).
+/// What happened to a job, as reported to [`Monitor::job`](crate::Monitor::job).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobOutcome {

@@ -15,7 +15,7 @@ pub(crate) struct ShardCounters {
     failures: AtomicU64,
 }
 
-/// The items of all members of [`Shards`](crate::recipes::Shards) that use a client; see
+/// Item counts for all the [`Shards`](crate::recipes::Shards) members that use a client, found in
 /// [`Stats::shards`](crate::Stats::shards).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -12,7 +12,9 @@ use crate::proto::code::Code;
 use crate::proto::opcode::OpCode;
 use crate::proto::{multi, reply};
 
-/// How a request ended. The [`Display`](std::fmt::Display) form is the name in lower case.
+/// How a request ended, as counted in statistics and metrics.
+///
+/// The [`Display`](std::fmt::Display) form is the variant's name in lowercase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RequestOutcome {

@@ -13,11 +13,11 @@ use crate::session::counters::{
     BUCKETS, OPERATIONS, OperationCounters, RequestOutcome, bucket_end_us,
 };
 
-/// The statistics of a client, from [`Client::stats`]. The counters start at 0 when the client is
-/// created, and keep counting across all its sessions.
+/// A snapshot of a client's statistics, returned by [`Client::stats`].
 ///
-/// The values are read one after the other while the client is running, so they may not all be from
-/// the same moment.
+/// Read the fields directly, or export them with `prometheus`. Counters start at 0 when the client
+/// is created and keep counting across its sessions. The values are read one by one while the
+/// client runs, so they may not all be from the same moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
@@ -46,9 +46,9 @@ pub struct Stats {
     /// The requests whose callers stopped waiting with [`Error::Timeout`](crate::Error::Timeout).
     /// [`operations`](Self::operations) counts what became of them later.
     pub timeouts: u64,
-    /// How often a call was refused with [`Error::Busy`](crate::Error::Busy).
+    /// How often a call failed with [`Error::Busy`](crate::Error::Busy).
     pub busy: u64,
-    /// How often a failed request was repeated, for a [policy](crate::RetryPolicy) or a recipe.
+    /// How often a failed request was retried, for a [policy](crate::RetryPolicy) or a recipe.
     /// Requests that were sent together and failed together count once.
     pub retries: u64,
     /// The watch events that servers have sent.
@@ -70,8 +70,9 @@ pub struct Stats {
     pub shards: ShardStats,
 }
 
-/// Counts the finished requests of one type of operation. Each request counts under one
-/// [`RequestOutcome`].
+/// The counts and latencies of the finished requests for one type of operation.
+///
+/// Each request is counted under exactly one [`RequestOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OperationStats {
@@ -90,8 +91,9 @@ pub struct OperationStats {
     pub latency: Latency,
 }
 
-/// A histogram of the time from sending a request to reading its reply. The wait for a connection
-/// is not part of it.
+/// A histogram of request latencies, measured from sending a request to reading its reply.
+///
+/// Time spent waiting for a connection is not included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Latency {
     counts: [u64; BUCKETS],

@@ -11,8 +11,8 @@ use crate::io::shard_counters::SHARDS_RECIPE;
 use crate::session::counters::{OPERATIONS, RequestOutcome};
 use crate::session::state::SessionState;
 
-/// A [`Monitor`] that records to the recorder of the crate [`metrics`](https://docs.rs/metrics),
-/// version 0.25. Requires the feature `metrics`.
+/// A [`Monitor`] that records a client's metrics through the [`metrics`](https://docs.rs/metrics)
+/// crate, version 0.25. Requires the `metrics` feature.
 ///
 /// | metric | type | labels | value |
 /// |---|---|---|---|
@@ -33,20 +33,21 @@ use crate::session::state::SessionState;
 /// | `zookeeper_shards_owned` | gauge | | the [items](crate::ShardStats) that members of `Shards` own |
 /// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | the moves and failures of those items |
 ///
-/// Each series that the [alerts](crate::guide::monitoring#alerts) need exists as soon as the client
-/// has started, even during an outage: the metrics without labels, the requests with the outcome
-/// `unknown`, the durations of writes, the change `lost`, and the jobs. The other series appear with their
+/// The series that the [alerts](crate::guide::monitoring#alerts) need exist as soon as the client
+/// starts, even during an outage. These are the metrics without labels, requests with the outcome
+/// `unknown`, write durations, the change `lost`, and the jobs. Other series appear with their
 /// first event.
 ///
-/// The gauges and `zookeeper_losses_total` are updated once a second, also while a callback
-/// blocks. They and the first values come from no event. So pass this
-/// monitor to the builder itself, or in an `Arc`, and not inside a monitor of your own.
+/// Pass this monitor to the builder directly or in an `Arc`, rather than calling it from a monitor
+/// of your own, because not everything it records comes from an event. That applies to the initial
+/// values, and to the gauges and `zookeeper_losses_total`, which are updated once a second even
+/// while a callback blocks.
 ///
 /// If the client has a [name](crate::ClientBuilder::name), each metric also has the label `client`.
-/// Give several clients different names, or they overwrite each other's gauges.
-/// [`Stats::prometheus`](crate::Stats::prometheus) uses some of the same names, so export only one
-/// of the two. `Stats` measures requests at the connection, and this monitor measures them at their
-/// callers.
+/// Give each client a different name, or they will overwrite each other's gauges.
+/// [`Stats::prometheus`](crate::Stats::prometheus) uses some of the same metric names, so export
+/// only one of the two. `Stats` measures requests at the connection, whereas this monitor measures
+/// them at the caller.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, MetricsMonitor};

@@ -24,12 +24,13 @@ use crate::io::shard_counters::ShardStats;
 use crate::session::counters::RequestOutcome;
 use crate::session::state::SessionState;
 
-/// Receives an event for each request, each state of the session, each job, and each lock that is
-/// acquired, released or lost. Set it with [`ClientBuilder::monitor`](crate::ClientBuilder::monitor).
+/// A hook for feeding a client's activity into your own metrics or tracing.
 ///
-/// If you only need totals, you do not need a monitor: see [`Client::stats`](crate::Client::stats).
-/// The features `metrics` and `tracing` provide monitors for the crates of those names:
-/// `MetricsMonitor` and `TracingMonitor`.
+/// Install a monitor with [`ClientBuilder::monitor`](crate::ClientBuilder::monitor), and it
+/// receives an event for each request, session state and job, and for each lock that is acquired,
+/// released or lost. You may not need to write one: [`Client::stats`](crate::Client::stats) already
+/// has the totals, and the `metrics` and `tracing` features provide `MetricsMonitor` and
+/// `TracingMonitor` for those crates.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -51,17 +52,17 @@ use crate::session::state::SessionState;
 /// ```
 ///
 /// # Threads
-/// A monitor is never called on the IO thread, so a slow monitor cannot make the session expire. It
-/// is called on the thread that takes a result or acquires a lock, and delays that thread. A client
-/// with monitors has one more thread, `zk-monitor`. That thread reports the states of the session,
-/// the losses that no caller has noticed, and the work that the client does in the background. So a
-/// callback that blocks does not delay these events; they wait in memory only while a monitor is
-/// busy. Several threads can call a monitor at once, and the events of different threads have no
-/// order.
+/// A monitor runs on the thread that takes a result or acquires a lock, and delays that thread. It
+/// never runs on the IO thread, so a slow monitor cannot make the session expire. Several threads
+/// can call it concurrently, and their events have no order among each other.
 ///
-/// A panic is caught and logged. A monitor should not call the client or its recipes; such calls
-/// cause no events on the monitor's thread. The client drops the monitor after it has reported the
-/// session's last state, and reports nothing from then on.
+/// A client with monitors has an extra thread, `zk-monitor`, which reports session states, losses
+/// that no caller has noticed, and the client's background work. A blocking callback therefore does
+/// not delay these events, which wait in memory only while a monitor is busy.
+///
+/// A panic in a monitor is caught and logged. A monitor should not call the client or its recipes,
+/// and if it does, those calls cause no events on its thread. Once the session's last state has
+/// been reported, the client drops the monitor and reports nothing more.
 pub trait Monitor: Send + Sync + 'static {
     /// Called with the result of each request, including the requests of recipes and each retry. A
     /// bulk call has an event for each of its operations.
@@ -140,7 +141,7 @@ pub struct Gauges {
     pub shards: ShardStats,
 }
 
-/// The result of one request; see [`Monitor::request`]. It never contains a node's data.
+/// The result of one request, as reported to [`Monitor::request`]. It never contains a node's data.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RequestEvent<'a> {
@@ -162,7 +163,7 @@ pub struct RequestEvent<'a> {
     pub took: Duration,
 }
 
-/// A new state of the session; see [`Monitor::session`].
+/// A change in the session's state, as reported to [`Monitor::session`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct SessionEvent<'a> {
@@ -179,7 +180,7 @@ pub struct SessionEvent<'a> {
     pub reason: Option<&'a str>,
 }
 
-/// A change of a lock, a semaphore's lease or a leadership; see [`Monitor::recipe`].
+/// A change to a lock, a semaphore's lease or a leadership, as reported to [`Monitor::recipe`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RecipeEvent<'a> {
@@ -201,7 +202,7 @@ pub struct RecipeEvent<'a> {
     pub duration: Duration,
 }
 
-/// The outcome of one job of a queue's consumer; see [`Monitor::job`].
+/// The outcome of a job that a queue's consumer handled, as reported to [`Monitor::job`].
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct JobEvent<'a> {
@@ -213,8 +214,10 @@ pub struct JobEvent<'a> {
     pub outcome: JobOutcome,
 }
 
-/// What has happened to a lock. Each `Acquired` is followed by one `Released` or one `Lost`, unless
-/// the guard is leaked while the client runs.
+/// What happened to a lock.
+///
+/// Each `Acquired` is followed by exactly one `Released` or `Lost`, unless the guard is leaked
+/// while the client runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RecipeChange {
@@ -225,7 +228,7 @@ pub enum RecipeChange {
     NotAcquired,
     /// The guard was released or dropped.
     Released,
-    /// The lock was lost before its release. The end of the session is reported at once, and a
+    /// The lock was lost before its release. The end of the session is reported immediately, and a
     /// deleted node when the [guard finds out](crate::recipes::lock::Hold#if-the-node-is-deleted).
     Lost(Loss),
     /// The work on an item of [`Shards`](crate::recipes::Shards#if-the-work-fails) has failed. The

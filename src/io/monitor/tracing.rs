@@ -4,8 +4,8 @@ use crate::io::monitor::{
     JobEvent, Monitor, RecipeChange, RecipeEvent, RequestEvent, SessionEvent,
 };
 
-/// A [`Monitor`] that emits events of the crate [`tracing`](https://docs.rs/tracing). Requires the
-/// feature `tracing`.
+/// A [`Monitor`] that emits a client's activity as [`tracing`](https://docs.rs/tracing) events.
+/// Requires the `tracing` feature.
 ///
 /// | target | level | message | fields besides `client` and `session` |
 /// |---|---|---|---|
@@ -14,12 +14,12 @@ use crate::io::monitor::{
 /// | `zookeeper_blocking::recipe` | info; warn for a loss | `ZooKeeper recipe` | `recipe`, `path`, `fence`, `change`, `loss`, `seconds` |
 /// | `zookeeper_blocking::job` | debug | `ZooKeeper job` | `path`, `outcome`; no `session` |
 ///
-/// The events of a blocking call are emitted on its thread, so they belong to the caller's current
-/// span. That includes the requests that a recipe makes for the call. The monitor opens no spans.
+/// The monitor opens no spans. A blocking call's events are emitted on the calling thread, so they
+/// belong to your current span, including those for the requests that a recipe makes during the
+/// call.
 ///
-/// With `tracing-opentelemetry`, the message is the name of the span's event. No event changes the
-/// status of the span, because the client and its callers expect many errors, such as a node that
-/// exists already.
+/// With `tracing-opentelemetry`, the message becomes the name of the span's event. No event changes
+/// the span's status, because many errors are expected, such as a node that already exists.
 ///
 /// ```no_run
 /// use zookeeper_blocking::{Client, TracingMonitor};
