@@ -4,14 +4,15 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// Credentials: a password, `user:password`, or the password of a session.
+/// A password or other credentials, kept out of logs and wiped from memory on drop.
 ///
-/// The content does not appear in `Debug` output, log lines or errors, and its memory is
-/// overwritten when the `Secret` is dropped. This does not cover copies that the caller makes, nor
-/// the buffers of the kernel and of the TLS library.
+/// A `Secret` holds a password, a `user:password` pair or a session's password. You rarely need to
+/// create one, because every method that takes credentials also accepts text and bytes. A
+/// [`String`] or [`Vec<u8>`] is moved into the `Secret` so that no copy remains, whereas a `&str`
+/// is copied.
 ///
-/// You can pass text and bytes to every method that takes credentials. A [`String`] or [`Vec<u8>`]
-/// is moved into a `Secret`, so that no copy remains; a `&str` is copied.
+/// The content never appears in `Debug` output, log lines or errors. Its memory is overwritten on
+/// drop, but that does not cover your own copies, or the buffers of the kernel and the TLS library.
 ///
 /// ```
 /// use zookeeper_blocking::Secret;

@@ -15,14 +15,15 @@ use crate::session::digest_md5::{self, DigestMd5};
 use crate::session::hosts::Host;
 use crate::session::sasl::Mechanism;
 
-/// Credentials for SASL: a user name and a password, or Kerberos.
+/// Credentials for SASL authentication, either a user name and password or Kerberos.
 ///
-/// Unlike the credentials of [`ClientBuilder::auth`](crate::ClientBuilder::auth), SASL credentials
-/// prove who the client is without revealing the password, and the server has to prove that it
-/// knows the client. In ACLs, the client is `sasl:<user>`; see [`Acl::sasl`](crate::Acl::sasl).
+/// Pass them to `ClientBuilder::sasl`. Unlike [`ClientBuilder::auth`](crate::ClientBuilder::auth),
+/// SASL proves who the client is without revealing the password, and the server has to prove that
+/// it knows the client. In ACLs, the client appears as `sasl:<user>`; see
+/// [`Acl::sasl`](crate::Acl::sasl).
 ///
-/// The client reports itself as connected only after the server has accepted the credentials. There
-/// is no fallback: the client does not use a server that rejects them or has no SASL.
+/// The client counts as connected only once the server has accepted the credentials. There is no
+/// fallback, so it never uses a server that rejects them or does not support SASL.
 #[derive(Clone, Debug)]
 pub struct Sasl(SaslKind);
 
@@ -42,7 +43,7 @@ impl Sasl {
     /// it [over TLS](crate::ClientBuilder::tls). Servers since 3.9.6 accept it only with
     /// `zookeeper.fips-mode=false`.
     ///
-    /// Servers before 3.8.5 and 3.9.3 may give a user the name of the user who logged in last
+    /// Servers before 3.8.5 and 3.9.3 may give a user the name of the user who authenticated last
     /// ([ZOOKEEPER-4839](https://issues.apache.org/jira/browse/ZOOKEEPER-4839));
     /// [`Client::who_am_i`](crate::Client::who_am_i) shows the name.
     #[cfg(feature = "sasl")]

@@ -13,9 +13,12 @@ use super::{invalid, jaas};
 use crate::error::Result;
 use crate::security::tls::text;
 
-/// The properties file and the JAAS file of a Java client, read once for any number of clients.
-/// [`ClientBuilder::java_config`](crate::ClientBuilder::java_config) describes their settings.
-/// Requires the same features. `Debug` shows only the names of the files.
+/// A Java client's properties file and JAAS file, read once so that any number of clients can use
+/// them.
+///
+/// For a single client, [`ClientBuilder::java_config`](crate::ClientBuilder::java_config) is
+/// simpler. Its documentation lists the supported properties and the required features, which also
+/// apply to this type. `Debug` shows only the file names.
 ///
 /// ```
 /// use zookeeper_blocking::{Client, JavaConfig};

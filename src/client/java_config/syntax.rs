@@ -6,7 +6,9 @@ use zeroize::Zeroizing;
 
 use crate::security::tls::text::{INVALID, NOT_TEXT};
 
-/// A setting in a Java properties file. `Debug` shows only its line, since it may be secret.
+/// One key and its value from a Java properties file.
+///
+/// `Debug` shows only the line number, since the property may be secret.
 #[non_exhaustive]
 pub struct JavaProperty {
     /// The number of its first line, from 1.

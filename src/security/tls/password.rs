@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use crate::secret::Secret;
 use crate::security::tls::text;
 
-/// The password of a key store, a trust store or an encrypted key, for [`Tls`](crate::Tls). Create
-/// it from text, from bytes or from a [`Secret`], or let the client read it from a
-/// [file](Self::file).
+/// The password of a key store, a trust store or an encrypted key, for [`Tls`](crate::Tls).
 ///
-/// It may have up to 1,024 bytes. An empty password is the same as no password. A PKCS12 store may
-/// encode the empty password as OpenSSL does, or as Windows, .NET and Bouncy Castle do.
+/// Create it from text, bytes or a [`Secret`], or let the client read it from a [file](Self::file).
+/// It can be up to 1,024 bytes long, and an empty password is the same as none. A PKCS12 store may
+/// encode the empty password either as OpenSSL does, or as Windows, .NET and Bouncy Castle do.
 #[derive(Clone, Debug)]
 pub struct TlsPassword(PasswordSource);
 
