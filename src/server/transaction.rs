@@ -21,7 +21,9 @@ pub enum NodeKind {
     Ttl(Duration),
 }
 
-/// A write that the leader has ordered. A refused write also uses up a zxid, as on Apache's server.
+/// A write that the leader has ordered.
+///
+/// A rejected write also uses up a zxid, as it does on Apache's server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {
@@ -36,9 +38,9 @@ pub struct Transaction {
     /// The operation of the request, as on the wire. -10 opens a session, -11 ends a session, 20 is
     /// the delete of a sweep, and 0 sets a sequence counter.
     pub opcode: i32,
-    /// [`Code::Ok`], or why the write was refused.
+    /// [`Code::Ok`], or why the write was rejected.
     pub code: Code,
-    /// What it changed, in order. A refused write changes nothing.
+    /// What it changed, in order. A rejected write changes nothing.
     pub changes: Vec<Change>,
 }
 

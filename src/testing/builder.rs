@@ -21,7 +21,9 @@ use crate::server::{self, Release, Settings};
 /// The maximum number of members. It is checked before any port is bound.
 const MAX_MEMBERS: usize = 9;
 
-/// The settings of an [`Ensemble`]. [`start`](Self::start) checks them.
+/// Configures an [`Ensemble`], for tests that need something other than the defaults.
+///
+/// The options are validated when you call [`start`](Self::start).
 ///
 /// ```
 /// use std::time::Duration;
@@ -44,7 +46,8 @@ pub struct Builder {
 }
 
 impl Ensemble {
-    /// Starts 1 to 9 servers with an empty tree, on free ports of 127.0.0.1. The last one leads.
+    /// Starts 1 to 9 servers with an empty tree, on free ports of 127.0.0.1. The last one is the
+    /// leader.
     ///
     /// # Errors
     /// See [`Builder::start`].
@@ -52,7 +55,7 @@ impl Ensemble {
         Self::builder().members(members).start()
     }
 
-    /// Returns a builder with the default settings.
+    /// Returns a builder with the default options.
     pub fn builder() -> Builder {
         Builder::new()
     }
@@ -226,7 +229,7 @@ impl Builder {
     /// Starts the servers. They accept connections when this returns.
     ///
     /// # Errors
-    /// * [`ErrorKind::InvalidInput`] if a setting is out of its range.
+    /// * [`ErrorKind::InvalidInput`] if an option is out of range.
     /// * [`ErrorKind::InvalidData`] if the data of [`recover`](Self::recover) cannot be read.
     /// * The error of the system or the journal, such as [`ErrorKind::AddrInUse`].
     pub fn start(self) -> io::Result<Ensemble> {

@@ -107,10 +107,10 @@ impl Operation {
     }
 }
 
-/// Selects a request by its operation and its path.
+/// Selects the request that sets off a proxy's fault, by its operation and path.
 ///
-/// It also matches operations inside transactions, and reads that the client has merged. It never
-/// selects two requests that this crate's client sends by itself:
+/// A trigger also matches operations inside transactions, and reads that the client has merged. It
+/// never matches two kinds of request that this crate's client sends on its own:
 /// [heartbeats](crate::ClientBuilder::sync_heartbeats), and the read of `/zookeeper` that probes a
 /// new connection.
 ///

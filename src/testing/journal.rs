@@ -8,10 +8,10 @@ use crate::server;
 /// snapshot.
 const MIN_LOG_BYTES: usize = 16 << 20;
 
-/// What a [journal](super::Builder::journal) has to store.
+/// A record that a [journal](super::Builder::journal) has to store.
 ///
-/// The bytes contain the version of their format. They have no length field and no checksum. They
-/// include the passwords of the sessions.
+/// The bytes include their format's version but no length or checksum. They also contain session
+/// passwords, so keep them private.
 #[derive(Clone, Copy)]
 pub enum Record<'a> {
     /// The whole state. It replaces all earlier records.

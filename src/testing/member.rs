@@ -6,10 +6,10 @@ use std::{fmt, io};
 use super::driver::{Driver, to_io_error};
 use crate::server::{Lag, MemberInfo, Role, dial_address};
 
-/// One server of an [`Ensemble`](super::Ensemble).
+/// One server in an [`Ensemble`](super::Ensemble), which you can stop, isolate or make lag.
 ///
-/// A method fails if the member's current state does not allow it, or if the ensemble was dropped.
-/// To make the ensemble lose its quorum, stop or isolate at least half of the members.
+/// To make the ensemble lose its quorum, stop or isolate at least half of its members. A method
+/// fails if the member's current state does not allow it, or if the ensemble was dropped.
 #[derive(Clone)]
 pub struct Member {
     driver: Driver,
@@ -68,8 +68,8 @@ impl Member {
         self.driver.run_command(|ensemble, now| ensemble.catch_up(self.id, now))
     }
 
-    /// Stops the member, and closes its connections. If it led and a quorum is left, another member
-    /// leads at once.
+    /// Stops the member, and closes its connections. If it was the leader and a quorum is left,
+    /// another member takes over immediately.
     ///
     /// Its port refuses connections, as the port of a killed server does. On Linux and Windows the
     /// port stays bound, so that no other test can take it.
@@ -101,7 +101,7 @@ impl Member {
     ///
     /// | the request hangs at | it takes effect |
     /// |---|---|
-    /// | a follower | if the follower reaches the same leader again within the sync limit. A write is refused if its session has moved to another member by then |
+    /// | a follower | if the follower reaches the same leader again within the sync limit. A write is rejected if its session has moved to another member by then |
     /// | the leader | when that member has a quorum again, unless another member has led meanwhile. So do the leader's expiries and sweeps |
     pub fn isolate(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.isolate(self.id, now))
@@ -115,8 +115,8 @@ impl Member {
     /// Makes this member the leader of a new epoch. As in any election, the members close their
     /// connections, and each session gets its whole timeout again. A single member has no epochs.
     ///
-    /// Until the epoch's first write, the followers report the old zxid. So they refuse a
-    /// handshake with a zxid from the new leader.
+    /// Until the epoch's first write, the followers report the old zxid, so they reject a handshake
+    /// with a zxid from the new leader.
     pub fn elect(&self) -> io::Result<()> {
         self.driver.run_command(|ensemble, now| ensemble.elect(self.id, now))
     }

@@ -1,5 +1,6 @@
-//! A ZooKeeper server that runs inside your process, for tests and development. Requires the
-//! feature `testing`.
+//! An in-process ZooKeeper server for tests and development. Requires the `testing` feature.
+//!
+//! It needs no Java and listens on a free port, so each test can start its own [`Server`]:
 //!
 //! ```
 //! use zookeeper_blocking::CreateMode;
@@ -14,20 +15,20 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The server speaks ZooKeeper's protocol on a loopback port, so clients in any language can use
-//! it. [`guide::testing`](crate::guide::testing) shows how to write tests with it.
+//! The server speaks ZooKeeper's protocol on a loopback port, which means that clients in any
+//! language can use it. [`guide::testing`](crate::guide::testing) shows how to write tests with it.
 //!
 //! | type | for |
 //! |---|---|
-//! | [`Server`], [`Ensemble`] | starting it; expiring sessions; looking at nodes, watches and history |
-//! | [`Builder`] | its settings, such as the tick and the release of ZooKeeper that it imitates |
+//! | [`Server`], [`Ensemble`] | starting it; expiring sessions; inspecting nodes, watches and history |
+//! | [`Builder`] | its options, such as the tick and the release of ZooKeeper that it imitates |
 //! | [`Member`] | making one server lag, stopping it, isolating it from the others |
 //! | [`Proxy`] | network faults for some clients, and faults of single requests |
 //!
-//! **It is not for production.** All members live in one thread and replicate nothing. It has no
-//! TLS, SASL, quotas or reconfiguration.
+//! **It is not for production**, because all members live in one thread and replicate nothing. It
+//! also has no TLS, SASL, quotas or reconfiguration.
 //!
-//! At the level `debug` it logs requests, refusals, events and transactions, without their data.
+//! At the `debug` level, it logs requests, rejections, events and transactions, without their data.
 //!
 //! # Limits
 //!

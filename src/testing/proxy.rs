@@ -22,8 +22,10 @@ const MAX_DELAY: Duration = Duration::from_hours(24);
 /// How long dropping a proxy waits for its running actions: twice the default timeout of a call.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Extra ports of an ensemble, through which you can inject network faults. Clients that do not
-/// connect through these ports are not affected.
+/// A proxy in front of an ensemble, for injecting network faults.
+///
+/// It has its own ports, and only the clients that connect through them are affected, so you can
+/// cut off one client while the others carry on.
 ///
 /// ```
 /// use zookeeper_blocking::{Applied, CreateMode};
@@ -40,10 +42,10 @@ const ACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// [`partition`](Self::partition), [`hold`](Self::hold) and [`delay`](Self::delay) affect present
-/// and future connections until [`heal`](Self::heal). [`once`](Self::once) and
-/// [`before`](Self::before) affect one request. If several triggers select the same request, the
-/// oldest trigger fires, and the others wait for the next request.
+/// [`partition`](Self::partition), [`hold`](Self::hold) and [`delay`](Self::delay) affect current
+/// and future connections until you call [`heal`](Self::heal), whereas [`once`](Self::once) and
+/// [`before`](Self::before) affect a single request. If several triggers select the same request,
+/// the oldest trigger fires, and the others wait for the next request.
 ///
 /// The port of a [stopped](super::Member::stop) member refuses connections, except during a
 /// partition or a hold. `/zookeeper/config` names the members' own ports, so a client that follows
@@ -89,7 +91,7 @@ impl Proxy {
         member::connect_string(self.addresses.iter().copied())
     }
 
-    /// Connects a client with the default settings through this proxy.
+    /// Connects a client with the default options through this proxy.
     ///
     /// # Errors
     /// See [`Client::connect`].
@@ -97,7 +99,7 @@ impl Proxy {
         Client::connect(&self.connect_string())
     }
 
-    /// Makes the network silent: neither bytes nor the end of a connection arrive, and new
+    /// Partitions the network, so that neither bytes nor the end of a connection arrive, and new
     /// connections get no answer.
     ///
     /// As with TCP, a connection that outlasts the partition loses nothing. If the client closes
@@ -250,7 +252,9 @@ impl fmt::Debug for Proxy {
     }
 }
 
-/// A fault or an action that is armed, and waits for the request that triggers it. Dropping this
+/// A fault or action that is waiting for the request that triggers it.
+///
+/// Use this handle to check whether it has happened, to wait for it or to disarm it. Dropping the
 /// handle leaves it armed.
 pub struct Armed {
     driver: Driver,

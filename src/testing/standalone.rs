@@ -7,9 +7,10 @@ use std::ops::Deref;
 use super::ensemble::Ensemble;
 use super::member::Member;
 
-/// A standalone ZooKeeper server on a free port of 127.0.0.1. Dropping it stops it.
+/// A standalone ZooKeeper server on a free port of 127.0.0.1, which stops when it is dropped.
 ///
-/// It has all methods of [`Ensemble`]. For other settings, use [`Ensemble::builder`].
+/// This is all that most tests need. It has every method of [`Ensemble`], and if you want other
+/// options, you can use [`Ensemble::builder`] instead.
 #[derive(Debug)]
 #[doc(alias = "TestingServer")]
 pub struct Server {

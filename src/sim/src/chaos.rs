@@ -9,7 +9,7 @@ use zookeeper_blocking::testing::{Direction, Ensemble, Lag, Member, Role};
 use crate::process::Process;
 use crate::sim::{Sim, ensembles};
 
-/// A kind of fault that [`Sim::chaos`] can cause.
+/// A kind of fault that [`Sim::chaos`] can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Fault {
@@ -29,7 +29,7 @@ pub enum Fault {
     Cut,
     /// [`Process::lose_replies`].
     LoseReplies,
-    /// A process loses its connections at once, and what it has sent arrives much later.
+    /// A process loses its connections immediately, and what it has sent arrives much later.
     LateRequest,
     /// [`Process::set_clock_rate`], up to 2 % from the true rate.
     ClockRate,

@@ -19,12 +19,14 @@ type MainFunction = Arc<dyn Fn() + Send + Sync>;
 
 static MAIN_FUNCTIONS: Mutex<BTreeMap<ProcessId, MainFunction>> = Mutex::new(BTreeMap::new());
 
-/// A simulated process on a machine of its own. Its `Display` form is its name.
+/// A simulated process on its own machine, which you can pause, kill or cut off from the network.
 ///
-/// A method that injects a fault for a duration returns at once. The fault ends after that
-/// duration, or earlier if you call [`Sim::heal`](crate::Sim::heal). Durations are measured on the
-/// simulation's true clock, not on the process's clock. A fault with `Duration::MAX` lasts until
-/// `Sim::heal`.
+/// A method that injects a fault for some duration returns immediately, and the fault ends when
+/// that time is up or you call [`Sim::heal`](crate::Sim::heal). With `Duration::MAX`, it lasts
+/// until `Sim::heal`. Durations are measured on the simulation's true clock rather than the
+/// process's own.
+///
+/// The `Display` form is the process's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Process(ProcessId);
 

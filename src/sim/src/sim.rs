@@ -48,14 +48,15 @@ pub(crate) fn check_invariants() {
     threads::atomically(None, || invariants.iter().for_each(|check| check()));
 }
 
-/// The running simulation. Any of its threads may use it.
+/// A handle to the running simulation, which any of its threads may use.
 ///
-/// The scenario's own thread, and the threads that it spawns, are not affected by faults, and their
-/// clock is always correct. The run of a seed ends when the scenario returns, even if other threads
-/// still run.
+/// A scenario uses it to start an ensemble and processes, make random choices, inject faults and
+/// check conditions. The run ends when the scenario returns, even if other threads are still
+/// running. Faults never affect the scenario's own thread or the threads it spawns, and their clock
+/// is always correct.
 ///
-/// Without faults, a message takes at most 20 ms, and a thread may lose the CPU for up to 5 ms at
-/// each call. The seed chooses how often that happens.
+/// Even without faults, a message can take up to 20 ms, and a thread may lose the CPU for up to
+/// 5 ms at each call. The seed chooses how often that happens.
 #[derive(Clone, Copy, Debug)]
 pub struct Sim(pub(crate) ());
 
@@ -67,7 +68,7 @@ impl Sim {
     /// clock.
     ///
     /// # Panics
-    /// If the builder has an invalid setting.
+    /// If the builder has an invalid option.
     pub fn ensemble(self, builder: Builder) -> &'static Ensemble {
         let builder = builder.seed(self.random(0..=u64::MAX));
         let process = Process::add("zookeeper", false);
@@ -201,7 +202,7 @@ impl Sim {
     /// Waits until the processes have sent `count` messages, not counting ZooKeeper's heartbeats.
     /// Returns the sender of the last message, or `None` after `timeout`.
     ///
-    /// That message is usually still in transit, so a fault that follows at once hits it.
+    /// That message is usually still in transit, so a fault that follows immediately hits it.
     pub fn wait_for_messages(self, count: u32, timeout: Duration) -> Option<Process> {
         let until = kernel::with(|kernel| kernel.deadline_after(timeout));
         let sender = threads::wait(Wait::Messages(count.max(1)), until)?;

@@ -45,7 +45,7 @@ thread_local! {
 /// | `ZK_SIM_CHECK=2` | in a test with several calls of `check`, begins with the second |
 ///
 /// # Panics
-/// If a seed fails. The message has the command that repeats it, the faults that it needs, and
+/// If a seed fails. The message has the command that reproduces it, the faults that it needs, and
 /// its last events. Also if a [`Sim::sometimes`] was never true, unless `ZK_SIM_SEED` is set.
 #[track_caller]
 pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
@@ -85,10 +85,10 @@ pub fn check(seeds: u64, scenario: impl Fn(Sim) + Sync) {
     assert!(is_partial || never.is_empty(), "never true in {seeds} seeds: {never:?}");
 }
 
-/// Runs several scenarios, and returns the results. For one scenario in a test, [`check`] is
-/// shorter.
+/// Runs several scenarios and returns their results as values.
 ///
-/// With `n` scenarios, seed `s` runs the scenario with the index `s % n`.
+/// For a single scenario in a test, [`check`] is simpler. Given `n` scenarios, seed `s` runs the
+/// one at index `s % n`.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Runner {
@@ -192,7 +192,7 @@ impl Runner {
     /// workers skip the earlier calls.
     ///
     /// # Errors
-    /// If a setting is invalid, the self-test fails, or the program cannot be started again. A seed
+    /// If an option is invalid, the self-test fails, or the program cannot be started again. A seed
     /// that fails is not an error: see [`Report::failures`].
     pub fn run(&self, scenarios: &[Scenario<'_>]) -> io::Result<Report> {
         if thread_mode::is_simulated() {

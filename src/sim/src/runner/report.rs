@@ -7,8 +7,10 @@ use std::time::Duration;
 use crate::kernel::mix;
 use crate::outcome::SeedOutcome;
 
-/// The results of all seeds that a [`Runner`](crate::Runner) has run. It prints as one line with
-/// the counts and the digest. The line depends on neither the real time nor the number of jobs.
+/// The results of all the seeds that a [`Runner`](crate::Runner) ran.
+///
+/// It prints as one line with the counts and the digest, which does not depend on real time or on
+/// the number of jobs.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Report {
@@ -67,7 +69,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// A seed whose run has failed. It prints as several lines.
+/// A seed whose run failed. It prints as a report of several lines.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Failure {
