@@ -27,10 +27,10 @@ pub use recipe::RecipeError;
 /// The result type of every call in this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The operation that failed, and its path.
+/// The operation and path of a failed call.
 ///
-/// The error's message may name something more telling, such as the recipe's call that has sent a
-/// transaction.
+/// The error's message may name something more informative, such as the recipe method that sent the
+/// failed transaction.
 #[derive(Clone, PartialEq, Eq)]
 pub struct At {
     /// The name of the method, or of the request that has failed in it: `set_data`.
@@ -122,6 +122,9 @@ impl fmt::Debug for At {
 }
 
 /// Whether a failed request may have changed anything on the server.
+///
+/// A write whose reply is lost may still have taken effect, so check `Error::applied` before you
+/// retry one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Applied {
@@ -134,18 +137,21 @@ pub enum Applied {
     /// cannot be read. It was applied once or not at all. If the call consists of several requests,
     /// some of them may have been applied, or the call may continue in the background.
     ///
-    /// Do not rely on a read or on a refused repeat to find out whether it was applied. See
+    /// Do not rely on a read or on a rejected retry to find out whether it was applied. See
     /// [what to do](crate::guide::failure#an-outcome-is-unknown).
     Unknown,
 }
 
-/// The error of a failed call. The variants are grouped by what the caller can do next.
+/// The error returned by a failed call.
 ///
-/// [`guide::errors`](crate::guide::errors) shows how to match errors, and when to retry.
+/// You can handle most errors through their methods: [`code`](Self::code) says why the server
+/// rejected a request, `is_transient` whether a retry may succeed, and [`applied`](Self::applied)
+/// whether a failed write may have taken effect anyway. [`guide::errors`](crate::guide::errors)
+/// shows how to use them. The variants are grouped by what you can do next:
 ///
 /// | error | meaning | was the request applied? |
 /// |---|---|---|
-/// | `Refused`, `Transaction` | the server refused the request: see [`code`](Self::code) | no (unknown for a few codes, such as a timeout between servers) |
+/// | `Refused`, `Transaction` | the server rejected the request: see [`code`](Self::code) | no (unknown for a few codes, such as a timeout between servers) |
 /// | `ConnectionLoss`, `Timeout` | no reply arrived | unknown if it was sent, otherwise no |
 /// | `SessionExpired` | the session has expired, and its ephemeral nodes are deleted | unknown if it was sent, otherwise no |
 /// | `AuthFailed`, `Closed` | this client can no longer be used | unknown if it was sent, otherwise no |
@@ -154,14 +160,12 @@ pub enum Applied {
 /// | `Recipe` | the recipe gave up, for example because another client holds the lock | no (unknown if the call continues in the background) |
 /// | `TooLarge`, `Protocol` | the reply cannot be read | unknown |
 ///
-/// [`applied`](Self::applied) returns the answer in the last column. It covers the whole call,
-/// including retries.
-///
-/// Cloning an error is cheap.
+/// [`applied`](Self::applied) returns the answer in the last column, for the whole call including
+/// its retries. Errors are cheap to clone.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The server refused the request. See `code`; a retry helps only if something has changed.
+    /// The server rejected the request. See `code`; a retry helps only if something has changed.
     #[error("{at}: {code}{}", at.hint(*code))]
     #[non_exhaustive]
     Refused {
@@ -171,11 +175,11 @@ pub enum Error {
         at: Box<At>,
     },
 
-    /// The server refused one operation of a transaction, so none of them was applied.
+    /// The server rejected one operation of a transaction, so none of them was applied.
     #[error("{at}: operation {index} of the transaction: {code}{}", at.hint(*code))]
     #[non_exhaustive]
     Transaction {
-        /// The index of the refused operation within the transaction, starting at 0.
+        /// The index of the rejected operation within the transaction, starting at 0.
         index: usize,
         /// The server's error code for that operation.
         code: Code,
@@ -254,7 +258,7 @@ pub enum Error {
     /// * [`Watch`](crate::Watch) and [`StateEvents`](crate::StateEvents) have ended: `recv` returns
     ///   `None`.
     /// * The client's state is `Closed`. Caches, watches and configurations keep their last values,
-    ///   but `is_fresh` returns false, and `wait_change` returns `None` at once.
+    ///   but `is_fresh` returns false, and `wait_change` returns `None` immediately.
     /// * [`Session::is_sure`](crate::Session::is_sure) returns false, and
     ///   [`Session::loss`](crate::Session::loss) returns [`Loss::Forked`](crate::Loss::Forked).
     /// * Dropping the copies changes nothing for the parent, whose session, watches and locks
@@ -468,13 +472,13 @@ impl Error {
         matches!(self, Self::AuthFailed { .. } | Self::Closed { .. } | Self::Forked { .. })
     }
 
-    /// Whether the problem is temporary, so that the same call may succeed a little later. This is
+    /// Whether the problem is transient, so that the same call may succeed a little later. This is
     /// true if the connection was lost, if the deadline passed, and if too many requests were in
     /// flight. It is also true if the server is overloaded ([`Code::ThrottledOp`]), has lost its
     /// quorum ([`Code::NotReadOnly`]), or is no longer the session's server
     /// ([`Code::SessionMoved`]).
     ///
-    /// Before you repeat a write, check [`applied`](Self::applied): it may already have taken
+    /// Before you retry a write, check [`applied`](Self::applied): it may already have taken
     /// effect.
     pub fn is_transient(&self) -> bool {
         match self {
@@ -506,7 +510,7 @@ impl Error {
     /// so stop the work that it protects.
     ///
     /// Also returns true if the [transaction](crate::recipes::lock::Hold::transaction) of a guard
-    /// was refused for that reason.
+    /// was rejected for that reason.
     pub fn is_lost(&self) -> bool {
         match self {
             Self::SessionExpired { .. } => true,

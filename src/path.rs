@@ -1,10 +1,10 @@
-//! Node paths, and the numbers that the server appends to the names of sequential nodes.
+//! Functions for splitting and joining node paths, and for reading the numbers of sequential nodes.
 //!
-//! These functions only split and join text. You do not need them to validate a path: every call of
-//! the client does that before it sends anything.
+//! They work only on text, and you do not need them to validate a path, because the client does
+//! that before it sends anything.
 //!
-//! The name of a sequential node has two parts: a prefix, chosen by the client that creates the
-//! node, and ten digits, appended by the server.
+//! A sequential node's name consists of a prefix that its creator chose, followed by ten digits
+//! that the server appended:
 //!
 //! ```text
 //! /app/queue / qn-      0000000017
@@ -13,8 +13,8 @@
 //! ```
 //!
 //! The number counts all children ever created under the parent, as a signed 32-bit integer. After
-//! 2 147 483 647 it stays the same or becomes negative, its text can have eleven characters, and it
-//! no longer says which node was created first. Compared as `u32`, these numbers come last.
+//! 2,147,483,647 it stays the same or becomes negative, so it can have eleven characters and no
+//! longer tells you which node was created first. Compared as `u32`, those numbers come last.
 //!
 //! # Example
 //!

@@ -16,21 +16,21 @@ use crate::backoff::Backoff;
 use crate::error::{Applied, Error};
 use crate::proto::code::Code;
 
-/// How often and how soon a failed call is repeated.
+/// How often and how soon a failed call is retried.
 ///
-/// Only temporary failures are retried, such as a lost connection; see [`Error::is_transient`]. A
-/// request that the server refused for another reason (no node, bad version, no permission) is
-/// never repeated.
+/// A client does not retry calls unless you give it a policy. With `RetryPolicy::default()`, it
+/// makes up to five attempts, with a backoff that starts at up to 100 ms and doubles each time. All
+/// attempts share one [call timeout](crate::ClientBuilder::call_timeout).
 ///
-/// Reads are repeated after such a failure. Writes are repeated only if they were *not applied*
-/// (see [`Error::applied`]), because applying a write twice can do more harm than a failed call.
-/// [`RetryPolicy::idempotent`] says which writes are safe to repeat anyway.
+/// Only transient failures such as a lost connection are retried (see [`Error::is_transient`]), and
+/// never a rejection for another reason, such as a missing node, a bad version or a missing
+/// permission. Reads are safe to retry, but a write is retried only if it was *not applied* (see
+/// [`Error::applied`]), because applying it twice can do more harm than a failed call. Use
+/// [`RetryPolicy::idempotent`] for writes that are safe to retry anyway.
 ///
-/// A call is not repeated if it sets a watch, or if its operations are submitted, as in `get_many`
-/// and the deletes of `delete_recursive`. After [`Error::SessionExpired`], it is repeated only with
+/// A call is never retried if it sets a watch or submits its operations, as `get_many` and the
+/// deletes of `delete_recursive` do. After [`Error::SessionExpired`], a retry requires
 /// [`through_expiry`](Self::through_expiry).
-///
-/// All attempts together must finish within the [call timeout](crate::ClientBuilder::call_timeout).
 ///
 /// # Example
 ///
@@ -60,14 +60,14 @@ pub struct RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// Never repeats a call.
+    /// Never retries a call.
     pub fn none() -> Self {
         Self { max_tries: 1, ..Self::default() }
     }
 
     /// Sets the maximum number of attempts, including the first one.
     ///
-    /// Defaults to 5. With 0 or 1 the call is never repeated. With `u32::MAX` only the
+    /// Defaults to 5. With 0 or 1 the call is never retried. With `u32::MAX` only the
     /// [`deadline`](RetryPolicy::deadline) limits the attempts.
     pub fn max_tries(mut self, tries: u32) -> Self {
         self.max_tries = tries;
@@ -108,7 +108,7 @@ impl RetryPolicy {
         self
     }
 
-    /// Declares that the call may be repeated even if it may already have been applied.
+    /// Declares that the call may be retried even if it may already have been applied.
     ///
     /// Use this only for a write that does no harm even if it is applied again after your later
     /// writes, such as the delete of a node whose name is never reused. A sequential create is not
@@ -119,8 +119,8 @@ impl RetryPolicy {
     /// although every call has returned `Ok`. Write with a version instead, and handle an
     /// [unknown outcome](crate::guide::failure#an-outcome-is-unknown).
     ///
-    /// If the first attempt was applied, the server can refuse the second one for that very reason.
-    /// [`Error::applied`] returns [`Applied::Unknown`] for such a refusal.
+    /// If the first attempt was applied, the server can reject the second one for that very reason.
+    /// [`Error::applied`] returns [`Applied::Unknown`] in that case.
     ///
     /// ```
     /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -140,7 +140,7 @@ impl RetryPolicy {
         self
     }
 
-    /// Sets whether a call is repeated in the session that follows an expired one.
+    /// Sets whether a call is retried in the session that follows an expired one.
     ///
     /// Defaults to no. The old session's ephemeral nodes, locks and watches are gone, so a request
     /// that relied on them must not be made in the new session.

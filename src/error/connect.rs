@@ -22,9 +22,9 @@ impl fmt::Display for FailedHost {
 
 /// Why the client could not use a server.
 ///
-/// Waiting can help only with [`Unreachable`](Self::Unreachable). If all servers fail for other
-/// reasons in the first round of attempts, [`connect`](crate::ClientBuilder::connect) returns at
-/// once.
+/// Only [`Unreachable`](Self::Unreachable) is worth waiting out, so if every server fails for
+/// another reason in the first round of attempts, [`connect`](crate::ClientBuilder::connect)
+/// returns immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ConnectFailure {

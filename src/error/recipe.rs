@@ -3,7 +3,7 @@
 #[cfg(doc)]
 use crate::error::Error;
 
-/// The reason why a recipe gave up.
+/// Why a recipe, such as a lock or a queue, gave up. `Error::recipe` extracts it from an error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecipeError {

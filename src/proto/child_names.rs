@@ -5,10 +5,11 @@ use std::ops::Index;
 
 use super::jute::{DecodeError, Reader, text};
 
-/// The names of a node's children, stored together in one buffer.
+/// The names of a node's children, as returned by `get_children`.
 ///
-/// A list of 10,000 names takes two allocations. A `Vec<String>` takes 10,000, which costs more
-/// time than the rest of the call. If you need a `Vec<String>`, use `Vec::from`.
+/// You can iterate over them, or convert them to a `Vec<String>` with `Vec::from`. They are stored
+/// in one buffer, so 10,000 names take two allocations instead of the 10,000 of a `Vec<String>`,
+/// which would take longer than the rest of the call.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -217,7 +218,7 @@ impl fmt::Debug for ChildNames {
     }
 }
 
-/// Iterates over [`ChildNames`].
+/// An iterator over the names in a [`ChildNames`].
 #[derive(Clone)]
 pub struct ChildNamesIter<'a> {
     text: &'a str,

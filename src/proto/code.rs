@@ -5,12 +5,11 @@ use std::fmt;
 /// Defines the enum, its numbers and its messages from one table, so that they always match.
 macro_rules! codes {
     ($($(#[doc = $doc:literal])+ $name:ident = $raw:literal, $sentence:literal;)+) => {
-        /// An error code from the server.
+        /// An error code from the server, which says why it rejected a request.
         ///
-        /// The names and numbers are the server's. Prints as a short message in lower case: `no
-        /// node`, `bad version`.
-        ///
-        /// Two values are equal if [`Code::from_raw`] created them from the same number.
+        /// Get it from `Error::code`. The names and numbers are ZooKeeper's own, and a code prints
+        /// as a short lowercase message such as `no node` or `bad version`. Two codes are equal if
+        /// [`Code::from_raw`] created them from the same number.
         ///
         /// Source: ZooKeeper `KeeperException.java`, enum `Code`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -4,11 +4,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::jute::{DecodeError, Reader, Writer};
 
-/// The metadata of a node: versions, times, owner and sizes.
+/// A node's metadata: its versions, timestamps, owner and sizes.
 ///
-/// The fields contain the server's own numbers. A *zxid* is the id of a transaction. Zxids increase
-/// over the life of an ensemble, so a node with a smaller [`czxid`](Self::czxid) is older. Versions
-/// start at 0, increase by one with each change, and wrap around after 2³¹ - 1.
+/// The field you will use most is `version`, which you pass to a write so that it succeeds only if
+/// the data has not changed since you read it. Versions start at 0, increase by one with each
+/// change, and wrap around after 2³¹ - 1.
+///
+/// All fields hold the server's own numbers. A *zxid* is a transaction id, and since zxids increase
+/// over the life of an ensemble, a node with a smaller [`czxid`](Self::czxid) is older.
 ///
 /// Source: ZooKeeper `Stat` in `zookeeper.jute`; `DataNode.java`, `EphemeralType.java`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
