@@ -20,24 +20,24 @@ use crate::proto::buffer::Buffer;
 use crate::proto::code::Code;
 
 impl Client {
-    /// Deletes a node, and repeats the deletion until a server replies or the client is closed. This
-    /// is Curator's `guaranteed`.
+    /// Deletes a node, and retries until a server replies or the client is closed. This is
+    /// Curator's `guaranteed`.
     ///
     /// After a lost reply, the call finds out whether the node is gone, and deletes it again if not.
     /// If the call fails first, that continues in the background: after reconnects, and also in the
     /// next session, unless the handle is [bound to a session](Client::session). If the client is
     /// closed before that, it logs a warning, and [`close`](Self::close) fails.
     ///
-    /// A repeated delete, and a delete in a later session, spares a node that was created after the
-    /// call's first read, and the client logs that. If the call has reached no server, it spares any node
-    /// that was created since the client's last contact with one. The first delete in the call's own
-    /// session acts like a [`delete`](Self::delete) that waits longer.
+    /// A retry, or a delete in a later session, spares a node that was created after the call's
+    /// first read, and the client logs that. If the call has reached no server, it spares any node
+    /// that was created since the client's last contact with one. The first delete in the call's
+    /// own session acts like a [`delete`](Self::delete) that waits longer.
     ///
     /// # Errors
     /// See [`delete`](Self::delete). After [`Error::ConnectionLoss`], [`Error::Timeout`] and
     /// [`Error::SessionExpired`] the deletion continues in the background, so [`Error::applied`]
     /// returns [`Applied::Unknown`](crate::Applied::Unknown) even if the request was not sent. The
-    /// result of the background deletion is not reported; if a server refuses it, the client logs
+    /// result of the background deletion is not reported; if a server rejects it, the client logs
     /// that. If the reply was lost and this client may not read the node, the call can fail with
     /// [`Code::NoAuth`], because it cannot tell whose node is there.
     ///

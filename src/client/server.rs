@@ -13,7 +13,8 @@ use crate::io::shared::ConnectedServer;
 use crate::security::Security;
 use crate::session::hosts::ConnectString;
 
-/// The version of a server.
+/// A server's version, such as 3.8.0, returned by `Client::server_version`. Newer versions compare
+/// as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub struct ServerVersion {
@@ -45,8 +46,8 @@ impl fmt::Display for ServerVersion {
 /// the complete reply.
 ///
 /// If `server` starts with `zks://`, the connection uses TLS, with all defaults.
-/// [`ClientBuilder::four_letter_word`] and [`Client::four_letter_word`] use the settings of a
-/// client.
+/// [`ClientBuilder::four_letter_word`] and [`Client::four_letter_word`] use a client's
+/// configuration.
 ///
 /// Since 3.5.3, servers answer only the words on their whitelist, which by default is just `srvr`.
 /// For other words, the reply says that they are not on it. The reply can be empty if the server does
@@ -96,7 +97,7 @@ fn invalid_argument(why: String) -> Error {
 
 impl ClientBuilder {
     /// Sends a four-letter word to the server in the connect string, which must name exactly one,
-    /// with the TLS settings of this builder. Creates no session. See [`four_letter_word`].
+    /// with the TLS configuration of this builder. Creates no session. See [`four_letter_word`].
     ///
     /// # Errors
     /// Those of [`four_letter_word`].

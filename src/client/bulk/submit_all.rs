@@ -431,11 +431,12 @@ impl<T> PendingBatch<T> {
     }
 }
 
-/// The pending replies of operations that were [submitted together](crate::Client::submit_all), in
-/// the order of the operations.
+/// An iterator over the replies to operations that were
+/// [submitted together](crate::Client::submit_all).
 ///
-/// This is an iterator. Each step waits until the next reply has arrived or the call's deadline has
-/// passed. Dropping it discards the remaining replies, as dropping a [`Pending`](crate::Pending) does.
+/// It yields the results in the order of the operations, blocking until the next reply arrives or
+/// the call's deadline passes. Dropping it discards the remaining replies, just like dropping a
+/// [`Pending`](crate::Pending).
 #[must_use = "dropping it discards the replies, which may be errors"]
 pub struct PendingAll<T> {
     batches: VecDeque<PendingBatch<T>>,

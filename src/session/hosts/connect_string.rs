@@ -11,8 +11,8 @@ use crate::session::hosts::host::{DEFAULT_PORT, Host};
 
 /// A parsed connect string: `host[:port],host[:port],…[/chroot]`.
 ///
-/// It is read as [`Client::builder`](crate::Client::builder) reads it, so a program can check its
-/// settings without a connection.
+/// The parser is the one that [`Client::builder`](crate::Client::builder) uses, so you can validate
+/// your configuration without connecting.
 ///
 /// ```
 /// use zookeeper_blocking::ConnectString;
