@@ -2,12 +2,14 @@
 
 use crate::client::protected::{curator_name, unique_bits};
 
-/// How a recipe names its nodes: as Kazoo or as Curator does.
+/// Whether a recipe lays out its nodes as Kazoo or as Curator does.
 ///
-/// In either style, this crate's locks and elections wait for the nodes of Kazoo, Curator and Go. In
-/// the default style, a lock, a writer and a leader exclude the contenders of all three, except
-/// Curator's readers. For all else, choose the style of the other clients that use the path. See
-/// [Sharing a path](crate::guide::coming_from#sharing-a-path).
+/// This matters only if programs with other libraries use the same path, in which case you should
+/// normally choose their style. For a counter, the style selects how the number is encoded.
+///
+/// This crate's locks and elections wait for the nodes of Kazoo, Curator and Go in either style. In
+/// the default style, a lock, a writer and a leader also exclude the contenders of all three,
+/// except Curator's readers. See [Sharing a path](crate::guide::coming_from#sharing-a-path).
 ///
 /// | recipe | Kazoo | Curator | what else changes |
 /// |---|---|---|---|
@@ -20,8 +22,8 @@ use crate::client::protected::{curator_name, unique_bits};
 /// # The warning of a mismatch
 ///
 /// A lock or election logs "two holders are possible", with the node and the fix, if it finds a
-/// contender whose library may not wait for it, or an earlier sequential node with an unknown name. A
-/// client logs each of these two cases once for each path, for up to 32 paths. It judges by names
+/// contender whose library may not wait for it, or an earlier sequential node with an unknown name.
+/// A client logs each of these two cases once for each path, for up to 32 paths. It judges by names
 /// alone, so ignore the warning if the node is your own data, if all contenders are `Lock`s or
 /// `Election`s of this crate, or if Kazoo has matching `extra_lock_patterns`. The absence of a
 /// warning proves nothing: a contender can miss nodes that come after its own, names that begin

@@ -1,5 +1,26 @@
 //! How long a put backs off after a wait for room in a full queue. This file sends nothing, and
 //! reads no clock.
+//!
+//! The backoff lets the oldest put win most of the time, but the order is not strict, so a put can
+//! time out in these cases:
+//!
+//! * The average wait for room is long. If it is 20 s, some puts can exceed the default timeout of
+//!   30 s.
+//! * Dozens of producers wait, on average for more than half the timeout. A few milliseconds of
+//!   round trip then matter, so the producers with the longer round trips can time out.
+//! * A `try_put` takes the free place during the backoff. While other clients make five such calls
+//!   a second, a put succeeds if ten places become free within its timeout. If only two become
+//!   free, three of four puts time out.
+//! * The producer has a high latency, and places become free only every few seconds. The backoff is
+//!   too short to make up for a round trip of 150 ms, so many of its puts can time out while
+//!   producers with a lower latency succeed.
+//!
+//! This command measures puts into full queues in virtual time, including those that compete with
+//! `try_put`:
+//!
+//! ```sh
+//! cargo run --profile sim -p zookeeper-blocking-simulation --example sweep -- full
+//! ```
 
 use std::time::{Duration, Instant};
 
