@@ -55,7 +55,8 @@ pub struct Contender {
     pub session_id: i64,
     /// The [fencing token](crate::recipes::lock::Hold::fence) that the client has, or will have
     /// once it holds the lock. (After a [`downgrade`](crate::recipes::WriteLock::downgrade) the
-    /// actual fence is smaller: it is still the write lock's fence.) 0 if the session is not known.
+    /// actual token is smaller, because it is still the write lock's.) 0 if the session is not
+    /// known.
     pub fence: i64,
 }
 

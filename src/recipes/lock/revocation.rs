@@ -30,13 +30,15 @@ use crate::recipes::common::held_node::HeldNode;
 /// The data of a node whose owner is asked to release the lock.
 pub(crate) const REVOKE: &[u8] = b"__REVOKE__";
 
-/// Reports whether another client has [asked](crate::recipes::Lock::revoke) for the lock to be
-/// released. Returned by [`LockGuard::revocation`](crate::recipes::lock::LockGuard::revocation).
+/// Reports whether another client has [asked](crate::recipes::Lock::revoke) the holder to release
+/// its lock.
 ///
-/// This is only a request. The holder decides whether to release the lock, and a holder that does
-/// not check for requests keeps the lock.
+/// A holder that is willing to make way for others gets one from
+/// [`LockGuard::revocation`](crate::recipes::lock::LockGuard::revocation). A request never takes
+/// the lock away: the holder decides whether to release it, and one that does not check for
+/// requests keeps it.
 ///
-/// The guard's `should_stop` reports the request too, one round trip after the server's
+/// The guard's `should_stop` also reports the request, one round trip after the server's
 /// notification. For that, the client's [shared thread](crate::recipes#the-shared-thread) watches
 /// the holder's node, and reads it every 20 s, until the guard is dropped.
 pub struct Revocation {

@@ -18,20 +18,19 @@ use crate::error::{Error, Result};
 use crate::path;
 use crate::recipes::common::target::Target;
 
-/// A proof that a process holds a lock. It is a short text that fits into a request, a header or a
-/// database column, and the receiver can check it against ZooKeeper.
+/// A proof that a process holds a lock, which another process can check.
 ///
-/// The holder of a lock sends it along with its requests to the server that does the work. That
-/// server rejects requests from former holders:
+/// A sequencer is a short text that fits into a request, a header or a database column. The holder
+/// gets it from [`Hold::sequencer`](crate::recipes::lock::Hold::sequencer), which every guard has,
+/// and sends it with its requests to the service that does the work. That service can then reject
+/// requests from former holders in one of three ways:
 ///
-/// * with [`check`](Self::check), if it has a ZooKeeper client;
-/// * without a client, if it remembers the largest fencing token ([`fence`](Self::fence)) that it
-///   has seen for the [`lock_path`](Self::lock_path), and rejects smaller ones. That would also
-///   reject current holders of a semaphore or a read lock, because each has its own token;
-/// * with [`transaction`](Self::transaction), if the work is a write to ZooKeeper. Only a
-///   transaction leaves no time between the check and the write.
-///
-/// Every guard returns a sequencer: see [`Hold::sequencer`](crate::recipes::lock::Hold::sequencer).
+/// * If it has a ZooKeeper client, it calls [`check`](Self::check).
+/// * If the work is a write to ZooKeeper, it uses [`transaction`](Self::transaction), which is the
+///   only way that leaves no time between the check and the write.
+/// * Without a client, it remembers the largest fencing token ([`fence`](Self::fence)) that it has
+///   seen for the [`lock_path`](Self::lock_path), and rejects smaller ones. This does not suit a
+///   semaphore or a read lock, whose current holders each have their own token.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -55,11 +54,12 @@ use crate::recipes::common::target::Target;
 /// * That the lock is still held after `check` has returned true: it may be lost while the reply is
 ///   on its way.
 /// * That `check` or `transaction` detects a second holder below a [re-created
-///   parent](crate::guide::ensemble_limits#a-parent-that-is-created-again). Comparing fences does.
+///   parent](crate::guide::ensemble_limits#a-parent-that-is-created-again). Comparing fencing
+///   tokens does.
 /// * To be a secret. Any client that can list the lock's nodes can create a sequencer. A sequencer
 ///   distinguishes current holders from former ones, not honest clients from dishonest ones.
 ///   Without permission to read the holder's node, `check` may compare only its unique name, and
-///   not the fence.
+///   not the fencing token.
 #[derive(Clone, Debug)]
 pub struct Sequencer {
     fence: i64,

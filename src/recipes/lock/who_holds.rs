@@ -46,11 +46,11 @@ use crate::path;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum ContenderKind {
-    /// A lock, a writer or a candidate: holds alone.
+    /// A lock, a writer or a candidate, which excludes all others.
     Exclusive,
-    /// A lease of a semaphore: holds beside as many others as the semaphore allows.
+    /// A lease of a semaphore, which admits as many others as the semaphore allows.
     Lease,
-    /// A reader: holds beside other readers.
+    /// A reader, which admits other readers.
     Shared,
 }
 
