@@ -1,4 +1,4 @@
-//! Barriers: processes wait for each other.
+//! Barriers, which make processes wait for a signal or for each other.
 //!
 //! | to … | use |
 //! |---|---|
@@ -20,10 +20,10 @@
 //! ```
 //!
 //! # What they promise
-//! A wait ends when the barrier opens, or at its deadline. A lost connection does not end a wait,
-//! and an expired session does not end `wait` or `enter`. But [`leave`](Inside::leave) fails if the
-//! member's session has expired or is [silent](crate::Loss::Silence). A wait leaves no node and no
-//! watch behind.
+//! A wait ends when the barrier opens or at its deadline, and leaves no node and no watch behind. A
+//! lost connection does not end a wait, and an expired session does not end `wait` or `enter`.
+//! However, [`leave`](Inside::leave) fails if the member's session has expired, or if the servers
+//! have been [unresponsive](crate::Loss::Silence) for so long that it may have.
 //!
 //! # What they do not promise
 //! That the barrier is still open when the wait returns, or that all members of a double barrier

@@ -16,7 +16,10 @@ use crate::recipes::lease::record::LeaseRecord;
 use crate::recipes::lease::take::saturating_millis;
 use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 
-/// A lease for up to N holders at a time. Each holder takes the first free slot.
+/// A lease for up to N holders at a time.
+///
+/// Use it for a job that may run on a few hosts, but not on all of them. Each holder takes the
+/// first free slot, and keeps it for a fixed time even if its process dies.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -35,7 +38,7 @@ use crate::recipes::lease::{HeldLease, Lease, acquire_first};
 /// Each slot is a [`Lease`], at `<path>/0`, `<path>/1` and so on, as in Kazoo.
 ///
 /// # Cost
-/// All clients try the slots in the same order, and an attempt on a held slot costs a write. So N
+/// All clients try the slots in the same order, and an attempt on a held slot costs a write, so N
 /// clients that start together can cause about N² writes. For many slots, use a
 /// [`Semaphore`](crate::recipes::Semaphore).
 #[derive(Clone, Debug)]
