@@ -18,9 +18,12 @@ use crate::recipes::cache::sync::{Tree, TreeSync, latest_zxid};
 use crate::recipes::common::target::Target;
 use crate::recipes::common::waitable::Waitable;
 
-/// Reports the changes of all nodes whose paths match a pattern, one transaction after the other,
-/// starting from any transaction. So a program that was restarted can continue where it stopped. It
-/// corresponds to `wait` in the coordination service Doozer.
+/// Reports the changes of all nodes whose paths match a pattern, in the order of their
+/// transactions.
+///
+/// Each report comes with a transaction id (zxid), which you pass to the next call. A program that
+/// saves this id can continue where it stopped after a restart. This corresponds to `wait` in the
+/// coordination service Doozer.
 ///
 /// In a pattern, `*` stands for any characters within a name, `?` for one character, and `**`
 /// between slashes for any number of names, including none: `/svc/*/addr`, `/jobs/**`.
@@ -75,8 +78,8 @@ use crate::recipes::common::waitable::Waitable;
 /// * To report which nodes were deleted while no `Glob` was open, or in which transaction, because
 ///   no server knows.
 /// * To notice that data was lost while no `Glob` was open, once the servers have passed your
-///   `zxid` again. A restored ensemble does that at once. So after a restore, start from the zxid
-///   0.
+///   `zxid` again. A restored ensemble does that immediately. So after a restore, start from the
+///   zxid 0.
 /// * To report changes of ACLs, or to distinguish a deleted node from a node that this client may
 ///   no longer read. Such a node is reported as deleted, and as created once it may be read. These
 ///   changes, and writes in between, are found late, as in a [`Cache`](super::Cache). They are
@@ -121,12 +124,12 @@ impl Glob {
         Ok(glob)
     }
 
-    /// Like [`open`](Self::open), but returns at once, even while no server can be reached. The
+    /// Like [`open`](Self::open), but returns immediately, even while no server can be reached. The
     /// nodes are read in the background. The `Glob` counts as open once they have been read, and
     /// reports nothing before that; see [`wait_fresh`](Self::wait_fresh).
     ///
-    /// Without permission to read the node before the first wildcard, it logs a warning, and tries
-    /// again every 2 s.
+    /// Without permission to read the node before the first wildcard, it logs a warning, and
+    /// retries every 2 s.
     ///
     /// # Errors
     /// [`Error::Invalid`] as for [`open`](Self::open), [`Error::Closed`].

@@ -22,8 +22,10 @@ use crate::recipes::cache::out_of_order::{OutOfOrderChanges, Position};
 use crate::recipes::cache::pattern::GlobPattern;
 use crate::recipes::watch::snapshot::{NodeData, is_same_data, is_same_node};
 
-/// Changes that a [`Glob`](crate::recipes::Glob) reports together. They are either the changes of
-/// one transaction, or a mix of deletions and changes that were found late.
+/// A batch of changes that a [`Glob`](crate::recipes::Glob) reports together.
+///
+/// It holds either the changes of one transaction, or a mix of deletions and changes that were
+/// found late.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GlobNews {

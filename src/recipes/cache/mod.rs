@@ -1,4 +1,4 @@
-//! Caches: parts of the tree in memory, kept up to date.
+//! Caches, which keep a part of the tree in memory and up to date.
 //!
 #![doc = include_str!("../watch/which.md")]
 //!
@@ -15,9 +15,9 @@
 //! ```
 //!
 //! # What they promise
-//! The last state of each node always arrives, across lost connections and expired sessions. If the
-//! servers are restored from a backup, or lose their data, the cache shows their new state. Reading
-//! a cache does not ask a server.
+//! Reading a cache sends no request. The last state of each node always arrives, across lost
+//! connections and expired sessions, and if the servers are restored from a backup or lose their
+//! data, the cache shows their new state.
 //!
 //! # What they do not promise
 //! To be up to date at every moment, nor to show every intermediate state: two writes in quick

@@ -1,5 +1,8 @@
 //! Watches that deliver the state of a node each time it changes, across reconnects and sessions.
 //!
+//! ZooKeeper's one-shot watches only say that something changed, and have to be set again after
+//! each event. These recipes do that for you, and return the node's new data or children.
+//!
 #![doc = include_str!("which.md")]
 //!
 //! ```
@@ -28,8 +31,8 @@
 //!   no change is missed in between.
 //! * Each state is delivered once. Every write counts as a new state, even if the bytes are the
 //!   same. A reconnect does not count as a new state.
-//! * If the servers are restored from a backup, or lose their data, their new state is delivered
-//!   after the reconnect, even if it is older. So each reconnect costs a request.
+//! * If the servers are restored from a backup or lose their data, their new state is delivered
+//!   after the reconnect, even if it is older. Checking for that costs a request at each reconnect.
 //! * `is_fresh` returns false once the client has noticed an outage, and from the watch event of a
 //!   change until the new state is delivered. During an outage that the client has not noticed yet,
 //!   it still returns true.
@@ -37,9 +40,9 @@
 //!
 //! # What they do not promise
 //! * Every intermediate state: two writes in quick succession may be delivered as one.
-//! * To report changes at once while this client has no permission to read the node: servers since
-//!   3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They also
-//!   consume the watch on the server, so the next change may be up to 30 s late too.
+//! * To report changes immediately while this client has no permission to read the node: servers
+//!   since 3.8.4 and 3.9.2 send no events for it. Such changes are delivered up to 30 s later. They
+//!   also consume the watch on the server, so the next change may be up to 30 s late too.
 //!
 //! # Layout
 //! These watches create no nodes. They correspond to Kazoo's watchers of the same names.

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-/// A callback that was registered with `on_change`. Dropping the subscription removes the callback,
-/// but does not interrupt a call that is running.
+/// The handle of a callback that was registered with `on_change`.
+///
+/// Keep it for as long as you want the calls. Dropping it removes the callback, but does not
+/// interrupt a call that is running.
 #[must_use = "dropping it removes the callback"]
 pub struct Subscription {
     unsubscribe: Box<dyn Fn() + Send + Sync>,

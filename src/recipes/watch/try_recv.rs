@@ -7,8 +7,10 @@ use crate::io::handoff::waiters::Waiters;
 use crate::recipes::common::target::Target;
 use crate::session::state::SessionState;
 
-/// The result of `try_recv` of a [`DataWatch`](crate::recipes::DataWatch), a
-/// [`ChildrenWatch`](crate::recipes::ChildrenWatch) or an
+/// The result of polling a watch with `try_recv`, which distinguishes "no change" from "no node".
+///
+/// It is returned by a [`DataWatch`](crate::recipes::DataWatch), a
+/// [`ChildrenWatch`](crate::recipes::ChildrenWatch) and an
 /// [`Observer`](crate::recipes::election::Observer).
 ///
 /// ```
