@@ -20,7 +20,10 @@ use crate::proto::stat::Stat;
 use crate::recipes::common::json::{self, Value};
 use crate::recipes::common::name_style::NameStyle;
 
-/// An instance of a service, as registered with a [`Discovery`](super::Discovery).
+/// The record of one instance of a service: its name, id, address, ports and payload.
+///
+/// A service builds one to register with a [`Discovery`](super::Discovery), and its clients get one
+/// for each instance that they look up.
 ///
 /// ```
 /// use zookeeper_blocking::recipes::discovery::ServiceInstance;
@@ -31,7 +34,7 @@ use crate::recipes::common::name_style::NameStyle;
 ///
 /// # Records of other programs
 /// Records are read as leniently as Curator reads them: numbers may be quoted or have fractions,
-/// and unknown members are ignored. These cases differ:
+/// and unknown fields are ignored. These cases differ:
 ///
 /// * A port outside 0 to 65535, such as Druid's -1, is `None`.
 /// * A missing name or id is taken from the node's path. If such a record has no address either, it
@@ -52,7 +55,7 @@ pub struct ServiceInstance {
     /// The port of the same service with TLS.
     pub ssl_port: Option<u16>,
     /// Any other data: the text of a JSON value. For Java clients, the value names its Java class
-    /// in the member `@class`.
+    /// in the field `@class`.
     pub payload: Option<String>,
     /// When the instance was registered, in milliseconds since the Unix epoch, by the clock of its
     /// process. 0 unless it is set. Informational only.

@@ -16,8 +16,10 @@ use crate::recipes::common::problem_log::ProblemLog;
 use crate::recipes::discovery::ServiceInstance;
 use crate::recipes::discovery::last_instances::LastInstances;
 
-/// An in-memory list of the instances of a service, kept up to date by a [`Cache`]. Reading the
-/// list sends no request. This is Curator's `ServiceCache`.
+/// An in-memory list of the instances of a service, kept up to date by a [`Cache`].
+///
+/// Reading the list sends no request, so a client can consult it for each call to the service,
+/// usually through a `Picker`. This is Curator's `ServiceCache`.
 #[derive(Clone)]
 pub struct ServiceCache {
     cache: Cache,

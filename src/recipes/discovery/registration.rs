@@ -7,9 +7,11 @@ use crate::error::{Error, Result};
 use crate::recipes::discovery::ServiceInstance;
 use crate::recipes::membership::persistent_node::KeptNode;
 
-/// A registered instance of a service, returned by
-/// [`Discovery::register`](super::Discovery::register). Dropping it removes the instance in the
-/// background; [`unregister`](Self::unregister) also waits for the server to confirm it.
+/// The handle that keeps an instance of a service registered.
+///
+/// [`Discovery::register`](super::Discovery::register) returns it, and you keep it for as long as
+/// the instance serves. Dropping it removes the instance in the background; call
+/// [`unregister`](Self::unregister) instead to wait for the server's confirmation.
 ///
 /// It also has the methods of a [`KeptNode`], which report whether it is listed
 /// ([`is_present`](KeptNode::is_present)) and how many times it was registered

@@ -15,11 +15,14 @@ use crate::recipes::membership::member_cache::MemberCache;
 use crate::recipes::membership::party::{Membership, party_methods};
 use crate::recipes::membership::persistent_node::PersistentNode;
 
-/// A member of a group, with a unique name and data that others can read. This is Curator's
-/// `GroupMember`.
+/// A member of a group, with a unique name and data that others can read.
 ///
-/// For what it promises, see the [module's page](crate::recipes::membership). A name is unique only
-/// among sessions: handles of one client that join with the same name share one node.
+/// Use it when each process has a stable name, such as its host name, and publishes something under
+/// it, such as its address. The name is unique only among sessions, so handles of one client that
+/// join with the same name share one node.
+///
+/// This is Curator's `GroupMember`. The [module's page](crate::recipes::membership) says what it
+/// promises.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -76,7 +79,7 @@ impl GroupMember {
     /// [`Lock::try_acquire`](crate::recipes::Lock::try_acquire).
     ///
     /// Match the result with `if let Some(handle)`: `None` is not an error, and `.is_some()` drops
-    /// the handle at once.
+    /// the handle immediately.
     ///
     /// # Errors
     /// See [`join`](Self::join).

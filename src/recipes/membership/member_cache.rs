@@ -16,8 +16,10 @@ use crate::recipes::membership::member::{Identify, Member};
 use crate::recipes::watch::snapshot::NodeData;
 
 /// An in-memory list of the members of a [`Party`](super::Party), a
-/// [`ShallowParty`](super::ShallowParty) or a [group](super::GroupMember), kept up to date by a
-/// [`Cache`]. Reading the list sends no request.
+/// [`ShallowParty`](super::ShallowParty) or a [group](super::GroupMember).
+///
+/// Use it if you need the list often, or want to `subscribe` to who joins and leaves. A [`Cache`]
+/// keeps the list up to date, so reading it sends no request.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };

@@ -23,14 +23,14 @@
 //! # Ok::<(), zookeeper_blocking::Error>(())
 //! ```
 //!
-//! `join` waits for the servers. [`start`](Party::start) returns at once and joins in the
-//! background, so that a service can start while no server can be reached. All members of one
+//! `join` waits for the servers, whereas [`start`](Party::start) returns immediately and joins in
+//! the background, so that a service can start while no server can be reached. All members of one
 //! client use its [shared thread](crate::recipes#the-shared-thread), except those of [`Shards`].
 //!
 //! # What they promise
-//! A member joins again automatically if its session expires, or if somebody deletes its node.
-//! [`presence`](KeptNode::presence) returns how many times that has happened. Dropping a
-//! [`Membership`] leaves the party or group.
+//! A member stays in its party or group until you drop the [`Membership`]. It rejoins automatically
+//! if its session expires or somebody deletes its node, and [`presence`](KeptNode::presence)
+//! returns how many times that has happened.
 //!
 //! # What they do not promise
 //! That the list is exact at every moment. A process that has died is listed until its session

@@ -38,8 +38,8 @@ macro_rules! party_methods {
                 self.new_member_node().keep_as("join", self.target.deadline()).map(Membership)
             }
 
-            /// Like [`join`](Self::join), but returns the handle at once, even while no server can
-            /// be reached; see [`PersistentNode::start`].
+            /// Like [`join`](Self::join), but returns the handle immediately, even while no server
+            /// can be reached; see [`PersistentNode::start`].
             ///
             /// Keep the returned membership, because dropping it deletes the member's node.
             ///
@@ -59,8 +59,8 @@ macro_rules! party_methods {
                 Ok(MemberCache::new(cache, Self::member_identifier))
             }
 
-            /// Like [`open_cache`](Self::open_cache), but returns at once, even while no server can
-            /// be reached. The list is empty until it was read; see [`Cache::start`].
+            /// Like [`open_cache`](Self::open_cache), but returns immediately, even while no server
+            /// can be reached. The list is empty until it was read; see [`Cache::start`].
             ///
             /// # Errors
             /// [`Error::Closed`](crate::Error::Closed).
@@ -96,9 +96,11 @@ macro_rules! party_methods {
 }
 pub(crate) use party_methods;
 
-/// A list of the processes that have joined, each with an identifier. This is Kazoo's `Party`.
+/// A list of the processes that are alive, each with an identifier such as its host name.
 ///
-/// For what it promises, see the [module's page](crate::recipes::membership).
+/// A process calls `join` and keeps the returned handle, and any client can list the `members`. A
+/// process that crashes drops off the list when its session expires. This is Kazoo's `Party`; the
+/// [module's page](crate::recipes::membership) says what it promises.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -123,11 +125,11 @@ pub struct Party {
     identifier: Arc<[u8]>,
 }
 
-/// A party whose members have their identifiers in the names of their nodes, so that listing the
-/// members takes only one round trip. This is Kazoo's `ShallowParty`.
+/// A party whose members can be listed in one round trip.
 ///
-/// It makes the same promises as [`Party`]. Every child of its node counts as a member, even if
-/// another program created it.
+/// It works like a [`Party`] and makes the same promises, but stores each identifier in the name of
+/// the member's node, which suits short identifiers. Every child of the party's node counts as a
+/// member, even if another program created it. This is Kazoo's `ShallowParty`.
 ///
 /// ```
 /// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
@@ -233,8 +235,10 @@ pub(crate) fn identifier_in(name: &str) -> &str {
     name.split_once('-').map_or(name, |(_, identifier)| identifier)
 }
 
-/// A member that has joined a party or a group. Dropping it removes the member in the background;
-/// [`leave`](Self::leave) also waits for the server to confirm it.
+/// The handle that keeps this process in a party or a group.
+///
+/// Dropping it removes the member in the background. Call [`leave`](Self::leave) instead to wait
+/// for the server's confirmation.
 ///
 /// It also has the methods of a [`KeptNode`], which report whether the member is listed
 /// ([`is_present`](KeptNode::is_present)) and how many times it has joined
