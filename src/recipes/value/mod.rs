@@ -1,8 +1,8 @@
-//! Values that many processes read and change: numbers, settings, bytes.
+//! Values that many processes read and change: configuration, counters and typed nodes.
 //!
 //! | you need | use |
 //! |---|---|
-//! | a setting that others write, kept up to date in memory | [`Configuration`] |
+//! | configuration that others write, kept up to date in memory | [`Configuration`] |
 //! | a number that many processes count up and down | [`Counter`] |
 //! | a number that is set now and then, such as a limit, and whose changes processes wait for | [`SharedCount`] |
 //! | any other bytes that many processes update | [`AtomicValue`] |
@@ -22,12 +22,11 @@
 //! ```
 //!
 //! # What they promise
-//! An update writes only if the node still has the version that it has read, so concurrent updates
-//! do not overwrite each other. It is applied once or not at all. If a lost connection leaves the
-//! outcome unknown, [`Error::applied`](crate::Error::applied) returns
-//! [`Unknown`](crate::Applied::Unknown).
-//! A read cannot tell more, and another call can apply the change twice; see [what to
-//! do](crate::guide::failure#an-outcome-is-unknown).
+//! Concurrent updates do not overwrite each other, because an update writes only if the node still
+//! has the version that it read. Each update is applied once or not at all. If a lost connection
+//! leaves the outcome unknown, [`Error::applied`](crate::Error::applied) returns
+//! [`Unknown`](crate::Applied::Unknown). A read cannot resolve that, and a retry can apply the
+//! change twice; see [what to do](crate::guide::failure#an-outcome-is-unknown).
 //!
 //! # What they do not promise
 //! That all processes see the same value at the same moment: a server may lag a little behind the
@@ -38,13 +37,13 @@
 //! child.
 //!
 //! # A node that is created again
-//! A node that an operator deletes and creates again starts at version 0, which the old node may have
-//! had too. So if the function of an update takes longer than the read before it, the update checks
-//! the node once more, and starts over if it was replaced.
+//! A node that an operator deletes and creates again starts at version 0, which the old node may
+//! have had too. So if the function of an update takes longer than the read before it, the update
+//! checks the node once more, and starts over if it was replaced.
 //!
 //! A replacement between the last read and the write is still overwritten, because servers compare
-//! only versions. That gap is one or two round trips, unless the write has to wait for a connection.
-//! To rule it out, set the node's data instead of deleting the node.
+//! only versions. That gap is one or two round trips, unless the write has to wait for a
+//! connection. To rule it out, set the node's data instead of deleting the node.
 //!
 //! # Layout
 //!
