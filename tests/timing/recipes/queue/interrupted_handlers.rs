@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use zookeeper_blocking::recipes::queue::{ErrorMode, HeldItem};
-use zookeeper_blocking::recipes::{Counter, Lock, LockingQueue, Semaphore};
+use zookeeper_blocking::recipes::{Counter, Lease, Lock, LockingQueue, Semaphore};
 use zookeeper_blocking::{CancellationToken, Client, Result, Transaction};
 
 use super::env::{HOUR, TestEnv, children, items, ms, patience, promptly};
@@ -206,6 +206,16 @@ fn job_runs_again_if_its_handler_stops_because_a_guard_or_the_session_is_lost() 
         Ok((0..30).all(|_| {
             thread::sleep(JOB_TIME / 30);
             session.is_sure()
+        }))
+    });
+    assert_finished_once_in_an_outage(|zk, item| {
+        // The first lease runs out near the end of the outage.
+        let time = if item.delivery_count() == Some(1) { ms(17_500) } else { HOUR };
+        let held =
+            Lease::new(zk, "/lease", time)?.identifier("worker").try_acquire()?.expect("free");
+        Ok((0..30).all(|_| {
+            thread::sleep(JOB_TIME / 30);
+            held.is_held()
         }))
     });
 }
