@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use crate::client::Client;
+use crate::client::call::CallLabel;
 use crate::client::call::pending::{self, WaitOutcome};
 use crate::client::call::submit::check_len;
 use crate::deadline::Deadline;
@@ -32,7 +33,7 @@ impl Client {
         let completion = |_| Completion::slot(&slot);
         let scheme = scheme.into();
         let deadline = self.queue_auth(scheme.clone(), credential.into(), false, completion)?;
-        self.new_call(ADD_AUTH, "").until(Deadline(deadline)).run(|call| {
+        self.new_call(CallLabel::action(ADD_AUTH), "").until(Deadline(deadline)).run(|call| {
             match call.wait_for_reply(&self.scope, &slot, Instant::now(), false)? {
                 WaitOutcome::Outcome(outcome) => auth_result(outcome, &scheme, self.shared()),
                 WaitOutcome::Forked => Err(Error::Forked { at: call.at() }),
@@ -109,7 +110,7 @@ impl Client {
         // sends them again after each reconnect.
         let request = AuthRequest { scheme: &scheme, credential: credential.expose() };
         check_len(request.len(), self.scope.max_request, ADD_AUTH, "")?;
-        let deadline = self.new_call(ADD_AUTH, "").run(|call| {
+        let deadline = self.new_call(CallLabel::action(ADD_AUTH), "").run(|call| {
             call.admit(self, 1, 0, ADD_AUTH, "")?;
             Ok(call.deadline().0)
         })?;

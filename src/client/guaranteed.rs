@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::call::Call;
 use crate::client::call::pending::report_unread_failure;
+use crate::client::call::{Call, CallLabel};
 use crate::client::op::sealed::Encode;
 use crate::client::op::{self, Version};
 use crate::client::rules::deletion::{OwnNode, Proof, Step};
@@ -53,7 +53,7 @@ impl Client {
         // The delete's own checks come before the read.
         deletion.request().encode(&self.scope().options, &mut Buffer::default())?;
         let deleted = self
-            .new_call("delete", path)
+            .new_call(CallLabel::action("delete"), path)
             .run(|call| deletion.run(self, call).map_err(|error| error.with_at(call.at())));
         deleted.map_err(|error| {
             if !self.scope().is_retryable(&error) {

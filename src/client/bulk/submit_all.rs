@@ -16,7 +16,7 @@ use crate::client::call::pending::{
 };
 use crate::client::call::read::Read;
 use crate::client::call::submit::{Admission, check_len};
-use crate::client::call::{Call, CallProgress};
+use crate::client::call::{Call, CallLabel, CallProgress};
 use crate::client::op::sealed::{Answer, Encode};
 use crate::client::op::{self, Encoded, Operation};
 use crate::client::short_path::ShortPath;
@@ -72,7 +72,7 @@ impl Client {
         ops: impl IntoIterator<Item = O>,
     ) -> Result<PendingAll<O::Reply>> {
         let progress = CallProgress::default();
-        self.submit_batches(&self.new_call(O::NAME, "").resume(&progress), ops)
+        self.submit_batches(&self.new_call(CallLabel::action(O::NAME), "").resume(&progress), ops)
     }
 
     fn submit_batches<O: Operation>(
@@ -187,7 +187,7 @@ impl Client {
     ) -> Result<Vec<Result<(Vec<u8>, Stat)>>> {
         let reads = paths.into_iter().map(|path| op::GetData::new(path.as_ref().to_owned()));
         let progress = CallProgress::default();
-        let call = self.new_call("get_many", "").bulk().resume(&progress);
+        let call = self.new_call(CallLabel::action("get_many"), "").bulk().resume(&progress);
         call.wait_all(self.submit_batches(&call, reads)?)
     }
 
@@ -568,7 +568,10 @@ mod tests {
     #[test]
     fn long_call_waits_only_for_the_places_that_it_has_taken_itself() {
         let (client, _server) = unanswered();
-        let call = client.new_call("test", "").bulk().until(Deadline::after(Duration::ZERO));
+        let call = client
+            .new_call(CallLabel::action("test"), "")
+            .bulk()
+            .until(Deadline::after(Duration::ZERO));
         let submit = || call.run(|call| call.submit_all(&client, reads(3)));
         let first = submit().unwrap();
         let second = submit();
@@ -590,7 +593,7 @@ mod tests {
         // Two are queued, and the third gets no permit.
         assert!(!ends_pipeline(3, |zk, count| {
             let call = zk
-                .new_call("test", "")
+                .new_call(CallLabel::action("test"), "")
                 .retry_until_deadline()
                 .until(Deadline::after(Duration::from_secs(1)));
             call.run(|call| call.submit_all(zk, reads(count))).unwrap()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::client::call::Call;
+use crate::client::call::{Call, CallLabel};
 use crate::client::task::TaskHandle;
 use crate::deadline::Deadline;
 use crate::error::{Error, Result};
@@ -120,7 +120,9 @@ impl Glob {
     ///   wildcard, [`Error::Closed`].
     pub fn open(client: &Client, pattern: &str) -> Result<Self> {
         let glob = Self::launch(client, pattern, true)?;
-        glob.target.run(client.call_deadline(), "open", |call| glob.tree.wait_filled(call))?;
+        glob.target.run(client.call_deadline(), CallLabel::action("open"), |call| {
+            glob.tree.wait_filled(call)
+        })?;
         Ok(glob)
     }
 
@@ -211,7 +213,7 @@ impl Glob {
     pub fn try_wait(&self, from: i64) -> Result<Option<GlobNews>> {
         if self.is_ahead_of_servers(from) {
             let check = |call: &Call<'_>| self.restart_news_if_lost(from, call);
-            if let Some(news) = self.target.run(self.target.deadline(), "try_wait", check)? {
+            if let Some(news) = self.target.run_action("try_wait", check)? {
                 return Ok(Some(news));
             }
         }
@@ -226,7 +228,7 @@ impl Glob {
     fn wait_until(&self, from: i64, deadline: Deadline) -> Result<GlobNews> {
         let shared = self.target.client.shared();
         let connection = || (shared.connection(), shared.epoch_and_state());
-        self.target.run(deadline, ("wait", "a change"), |call| {
+        self.target.run(deadline, CallLabel::wait_for("wait", "a change"), |call| {
             loop {
                 let checked = connection();
                 if self.is_ahead_of_servers(from)

@@ -52,7 +52,7 @@ pub(crate) fn child_target(target: &Target, op: &'static str, name: &str) -> Res
 
 /// Returns the names of the children, sorted. The list is empty if the node does not exist.
 pub(crate) fn names(target: &Target, op: &'static str) -> Result<ChildNames> {
-    target.run(target.deadline(), op, |call| list_sorted(target, call))
+    target.run_action(op, |call| list_sorted(target, call))
 }
 
 /// Reads the children whose names are `wanted`, in the order of their names.
@@ -61,7 +61,7 @@ pub(crate) fn read(
     op: &'static str,
     wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<Child>> {
-    target.run(target.deadline(), op, |call| {
+    target.run_action(op, |call| {
         read_chosen(target, call, |names| names.iter().filter(|name| wanted(name)).collect())
     })
 }

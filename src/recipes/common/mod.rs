@@ -25,9 +25,9 @@
 //! 1. Choose the family in `src/recipes` whose page answers the same question, and add a file
 //!    there. A family may use the families of the layers below it, see `scripts/check-layers`.
 //! 2. Hold a [`Target`](target::Target). Each public method runs as
-//!    `self.target.run(deadline, "method", |call| …)`, and each request goes through that
+//!    `self.target.run(deadline, label, |call| …)`, and each request goes through that
 //!    [`Call`](crate::client::call::Call): it handles deadlines, cancels, lost connections and
-//!    temporary refusals. Each write says whether it may be repeated.
+//!    transient errors. Each write says whether it may be retried.
 //!    The [label](crate::client::call::CallLabel) says whether the call waits for other clients.
 //!    `barrier/single.rs` is a short example. A release runs inside [`stop::unless_silent`], and
 //!    the acquisition of a guard inside [`lost_guards::acquire`].

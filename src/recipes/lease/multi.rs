@@ -109,7 +109,7 @@ impl MultiLease {
     /// # Errors
     /// See [`Lease::try_acquire`].
     pub fn try_acquire(&self) -> Result<Option<HeldLease>> {
-        let label = CallLabel::step("try_acquire", "the lease");
+        let label = CallLabel::contended_action("try_acquire", "the lease");
         self.target.run(self.target.deadline(), label, |call| {
             for lease in self.leases_to_try(call)? {
                 if let Ok(held) = lease.take(None, false, call)? {
@@ -127,8 +127,8 @@ impl MultiLease {
     }
 
     fn acquire_until(&self, deadline: Deadline, op: &'static str) -> Result<HeldLease> {
-        let task = (op, "one of the leases");
-        self.target.run(deadline, task, |call| acquire_first(call, || self.leases_to_try(call)))
+        let label = CallLabel::wait_for(op, "one of the leases");
+        self.target.run(deadline, label, |call| acquire_first(call, || self.leases_to_try(call)))
     }
 
     /// Returns the leases in the order in which to try them. The holder's own lease goes first, so

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::client::call::Call;
+use crate::client::call::{Call, CallLabel};
 use crate::client::hold_report::WaitReport;
 use crate::client::op::{self, CreateMode};
 use crate::client::rules::retry::Repeat;
@@ -139,7 +139,8 @@ impl LockQueue {
     pub(crate) fn acquire(&self, timeout: Option<Duration>, op: &'static str) -> Result<Hold> {
         let deadline = timeout.map_or_else(|| self.target.deadline(), Deadline::after);
         let awaited = if self.role == ContenderRole::Candidate { "leadership" } else { "the lock" };
-        self.target.run_wait(deadline, (op, awaited), |call| self.acquire_in_call(call))
+        self.target
+            .run_wait(deadline, CallLabel::wait_for(op, awaited), |call| self.acquire_in_call(call))
     }
 
     /// Acquires the lock if no rival holds it or waits for it.
@@ -380,7 +381,7 @@ impl LockQueue {
 
     /// Returns all contenders, in the order in which they get the lock.
     pub(crate) fn contenders(&self) -> Result<Vec<Contender>> {
-        self.target.run(self.target.deadline(), "contenders", |call| {
+        self.target.run_action("contenders", |call| {
             let children = children::read_chosen(&self.target, call, |names| {
                 who_holds::ordered(names, self.role.listed_patterns())
             })?;
@@ -391,7 +392,7 @@ impl LockQueue {
     /// Asks a contender to release what it holds.
     pub(crate) fn revoke(&self, contender: &Contender) -> Result<()> {
         let node = self.target.below(&contender.node);
-        self.target.run(self.target.deadline(), "revoke", |call| {
+        self.target.run_action("revoke", |call| {
             let set = op::SetData::new(node.as_str(), REVOKE);
             call.write(&self.target.client, set, Repeat::Idempotent).map(drop)
         })

@@ -57,7 +57,7 @@ impl Revocation {
     pub(crate) fn new(held: &HeldNode, path: &str) -> Result<Self> {
         let session = &held.session;
         let node_deleted = held.deletion().clone();
-        let call = session.new_call("revocation", path).retry_until_deadline();
+        let call = session.new_call(CallLabel::action("revocation"), path).retry_until_deadline();
         let (watch, is_requested) =
             call.run(|call| read_revocation_request(session, path, &node_deleted, call))?;
         listen(held, path, is_requested)?;
@@ -76,7 +76,7 @@ impl Revocation {
     /// # Errors
     /// See [`wait_requested`](Self::wait_requested).
     pub fn is_requested(&mut self) -> Result<bool> {
-        self.wait("is_requested", CallLabel::from, Duration::ZERO)
+        self.wait("is_requested", CallLabel::action, Duration::ZERO)
     }
 
     /// Waits up to `timeout` for a request. Returns whether there is one.

@@ -114,7 +114,7 @@ impl Sequencer {
     pub fn check(&self, client: &Client) -> Result<bool> {
         let path = self.path_for(client)?;
         let target = Target::of(client.clone(), path.into(), [].into());
-        target.run(target.deadline(), "check", |call| {
+        target.run_action("check", |call| {
             let exists = || call.exists(client, &target.path);
             // A server that lags behind could still show the node of a former holder.
             let found = call.read_after_catch_up(&target.client, exists)?;

@@ -1,7 +1,7 @@
 //! The read with which a configuration that has a default starts. It uses no callback, because the
 //! calling thread may be the event thread.
 
-use crate::client::call::Call;
+use crate::client::call::{Call, CallLabel};
 use crate::error::{Error, RecipeError, Result};
 use crate::io::handoff::waiters;
 use crate::recipes::watch::node_watch::DataWatch;
@@ -34,7 +34,7 @@ pub(super) fn read_if_reachable(watch: &DataWatch) -> Result<FirstRead> {
     let must_start = first.was_just_awaited();
 
     let read = |call: &Call<'_>| unless_reconnecting(target, call, |call| watch.0.recv_in(call));
-    match target.run(deadline, "open", read) {
+    match target.run(deadline, CallLabel::action("open"), read) {
         // Nobody else has the watch, so only a token cancels the read, and only in an outage.
         Err(error) if error.recipe() == Some(&RecipeError::Cancelled) || error.is_transient() => {
             Ok(FirstRead::Unreachable)

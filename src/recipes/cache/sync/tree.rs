@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crossbeam_channel::Sender;
 
 use crate::client::Client;
-use crate::client::call::Call;
+use crate::client::call::{Call, CallLabel};
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
@@ -292,7 +292,7 @@ impl Waitable<Tree> {
         deadline: Deadline,
         is_met: impl Fn() -> bool,
     ) -> Result<()> {
-        target.run(deadline, "wait_fresh", |call| {
+        target.run(deadline, CallLabel::action("wait_fresh"), |call| {
             let client = &target.client;
             let waited = call.wait_until(&[&self.waiters, &client.shared().waiters], || {
                 if self.is_fresh(client) && is_met() {

@@ -35,7 +35,7 @@ pub(super) fn read_owners(target: &Target) -> Result<BTreeMap<String, String>> {
 
 /// Returns the shares, sorted by name.
 pub(super) fn read_shares(target: &Target, op: &'static str) -> Result<Vec<MemberShare>> {
-    target.run(target.deadline(), op, |call| read_in_call(target, call))
+    target.run_action(op, |call| read_in_call(target, call))
 }
 
 fn read_in_call(target: &Target, call: &Call<'_>) -> Result<Vec<MemberShare>> {

@@ -83,7 +83,7 @@ impl BulkMove<'_> {
             names.into_iter().map(|name| parse(name.as_ref())).collect::<Result<_>>()?;
         entries.retain(|entry| *kind != QueueKind::Delay || entry.rank <= clock::now_ms());
         while !entries.is_empty() && self.max > 0 {
-            let result = target.run(target.deadline(), "move_items", |call| {
+            let result = target.run_action("move_items", |call| {
                 let before = (entries.len(), self.max);
                 while (entries.len(), self.max) == before {
                     self.move_window(&mut entries, &call.session(&target.client)?, call)?;
