@@ -658,6 +658,11 @@ impl Error {
             at: At::new(op, path),
         }
     }
+
+    /// Whether the server rejected the request because an ACL does not permit it.
+    pub(crate) fn is_no_auth(&self) -> bool {
+        self.code() == Some(Code::NoAuth)
+    }
 }
 
 #[cfg(test)]

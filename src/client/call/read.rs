@@ -64,7 +64,7 @@ impl Call<'_> {
                 Ok((names, watch)) if names.contains(path::name(path)) => {
                     return Ok((Existence::Hidden, Some(watch)));
                 }
-                Err(error) if error.code() == Some(Code::NoAuth) => return Ok((found, None)),
+                Err(error) if error.is_no_auth() => return Ok((found, None)),
                 Err(error) if !error.is_no_node() => return Err(error),
                 // The node was deleted between the two reads.
                 _ => {}

@@ -1,7 +1,6 @@
 //! What the reply to an `exists` says about a node.
 
 use crate::error::Result;
-use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 
 /// Whether a node exists.
@@ -18,7 +17,7 @@ impl Existence {
     /// Interprets the reply to an `exists`.
     pub(crate) fn of(reply: Result<Option<Stat>>) -> Result<Self> {
         match reply {
-            Err(error) if error.code() == Some(Code::NoAuth) => Ok(Self::Hidden),
+            Err(error) if error.is_no_auth() => Ok(Self::Hidden),
             reply => Ok(reply?.map_or(Self::Absent, Self::Present)),
         }
     }

@@ -6,7 +6,6 @@ use crate::client::rules::existence::Existence;
 use crate::error::{Error, Result};
 use crate::path;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
 
@@ -115,7 +114,7 @@ fn child_from_reply(
         Err(error) if error.is_no_node() => Ok(None),
         // Any client can create an unreadable child. Return it without data, so that it does not
         // fail the whole list.
-        Err(error) if error.code() == Some(Code::NoAuth) => {
+        Err(error) if error.is_no_auth() => {
             Ok(Child::unreadable(name, error, call.exists(&target.client, &target.below(name))?))
         }
         Err(error) => Err(error),

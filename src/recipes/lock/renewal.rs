@@ -102,9 +102,7 @@ impl ExhaustedParent<'_> {
                     // Another client has changed the nodes meanwhile, or an earlier attempt was
                     // applied and lost its reply.
                     Err(error) if is_conflict(&error) => Ok(RenewalOutcome::Contended),
-                    Err(error) if error.code() == Some(Code::NoAuth) => {
-                        Ok(RenewalOutcome::Impossible)
-                    }
+                    Err(error) if error.is_no_auth() => Ok(RenewalOutcome::Impossible),
                     outcome => outcome,
                 }
             }

@@ -11,7 +11,6 @@ use crate::client::call::Call;
 use crate::client::op;
 use crate::error::{Error, Result};
 use crate::proto::acl::{Acl, Permissions};
-use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
 
@@ -43,7 +42,7 @@ impl OpenNodeCheck {
             Ok((acl, stat)) if is_open(&acl) && is_unwritten(&stat) => {
                 return Err(Error::Invalid { why: OPEN_NODE_ERROR.into(), at: call.at() });
             }
-            Err(error) if error.code() != Some(Code::NoAuth) => {
+            Err(error) if !error.is_no_auth() => {
                 return Err(error.with_at(call.at()));
             }
             _ => {}

@@ -15,7 +15,6 @@ use crate::client::rules::reread::{RereadReason, UNREADABLE_BACKOFF, WatchCovera
 use crate::client::watch::states::StateListener;
 use crate::error::{Error, Result};
 use crate::io::handoff::event::Event;
-use crate::proto::code::Code;
 use crate::recipes::common::freshness::Freshness;
 use crate::recipes::watch::follow::{LastRead, Node, NodeRead, Source};
 use crate::recipes::watch::try_recv::TryRecv;
@@ -172,7 +171,7 @@ impl<S: Source> CallbackWatch<S> {
     /// Whether the node cannot be read now, but perhaps later.
     fn is_unreadable_for_now(&self, error: &Error) -> bool {
         let is_large = matches!(error, Error::TooLarge { .. });
-        error.code() == Some(Code::NoAuth) || (is_large && self.outlasts_large_reply)
+        error.is_no_auth() || (is_large && self.outlasts_large_reply)
     }
 
     fn deliver(&self, state: Result<Option<S::State>>) {

@@ -237,7 +237,7 @@ impl TreeSync {
         if matches!(error, Error::TooLarge { .. }) {
             return Ok(self.delay_after_large_reply(error));
         }
-        if error.code() != Some(Code::NoAuth) {
+        if !error.is_no_auth() {
             return Err(error);
         }
         self.forget_large_reply();

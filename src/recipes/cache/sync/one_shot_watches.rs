@@ -27,7 +27,6 @@ use crate::client::watch::watch_queue::WatchQueue;
 use crate::error::{Error, Result};
 use crate::io::handoff::watch_events::WatchEvents;
 use crate::proto::child_names::ChildNames;
-use crate::proto::code::Code;
 use crate::proto::event::EventKind;
 use crate::proto::stat::Stat;
 use crate::session::event::WatchedEvent;
@@ -328,7 +327,7 @@ fn take_reply<T>(
     match turn.call.wait(pending) {
         Ok(reply) => Ok((ReadResult::Reply(reply), watch)),
         Err(error) if error.is_no_node() => Ok((ReadResult::NoNode, None)),
-        Err(error) if error.code() == Some(Code::NoAuth) => Ok((ReadResult::Refused(error), None)),
+        Err(error) if error.is_no_auth() => Ok((ReadResult::Refused(error), None)),
         Err(error) if turn.is_retryable(&error) => Ok((ReadResult::Retryable, None)),
         Err(error) => Err(error),
     }

@@ -56,7 +56,7 @@ impl QueueDirectory {
         }
         if self.needs_write(stat) {
             match mark_in_use(stat, target, session, call) {
-                Err(error) if error.code() == Some(Code::NoAuth) => {
+                Err(error) if error.is_no_auth() => {
                     *self.unwritable_czxid.lock() = Some(stat.czxid);
                 }
                 Err(error) if !matches!(error.code(), Some(Code::BadVersion | Code::NoNode)) => {
@@ -93,7 +93,7 @@ pub(crate) fn directory_write_if_exhausted(
     // This write has a wrong version, so it only tests the permission.
     let probe = op::SetData::new(&*target.path, data.clone()).version(i32::MAX);
     match call.auxiliary().write(client, probe, Repeat::Idempotent) {
-        Err(error) if error.code() == Some(Code::NoAuth) => Ok(None),
+        Err(error) if error.is_no_auth() => Ok(None),
         Err(error) if !matches!(error.code(), Some(Code::BadVersion | Code::NoNode)) => Err(error),
         _ => Ok(Some(Transaction::new().set_data(target.path.to_string(), data, stat.version))),
     }
