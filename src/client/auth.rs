@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::call::CallLabel;
-use crate::client::call::pending::{self, WaitOutcome};
+use crate::client::call::outcome::failure_to_error;
+use crate::client::call::pending::WaitOutcome;
 use crate::client::call::submit::check_len;
 use crate::deadline::Deadline;
 use crate::error::{At, Error, Result, describe_refused_scheme};
@@ -129,9 +130,7 @@ fn auth_result(outcome: Outcome, scheme: &str, shared: &Shared) -> Result<()> {
             let error = Error::auth_failed(true, At::new(ADD_AUTH, ""));
             Err(error.with_cause(describe_refused_scheme(&[scheme])))
         }
-        Outcome::Failed(failure) => {
-            Err(pending::failure_to_error(failure, At::new(ADD_AUTH, ""), shared))
-        }
+        Outcome::Failed(failure) => Err(failure_to_error(failure, At::new(ADD_AUTH, ""), shared)),
     }
 }
 

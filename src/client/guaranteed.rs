@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::call::pending::report_unread_failure;
+use crate::client::call::unread_writes::report_unread_failure;
 use crate::client::call::{Call, CallLabel};
 use crate::client::op::sealed::Encode;
 use crate::client::op::{self, Version};

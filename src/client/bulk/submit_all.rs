@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::vec;
 
-use crate::client::call::pending::{
-    WaitOutcome, discard_outcome, failure_to_error, report_unread_failure, wait,
-};
+use crate::client::call::outcome::failure_to_error;
+use crate::client::call::pending::{WaitOutcome, discard_outcome, wait};
 use crate::client::call::read::Read;
 use crate::client::call::submit::{Admission, check_len};
+use crate::client::call::unread_writes::report_unread_failure;
 use crate::client::call::{Call, CallLabel, CallProgress};
 use crate::client::op::sealed::{Answer, Encode};
 use crate::client::op::{self, Encoded, Operation};

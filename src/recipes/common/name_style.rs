@@ -1,6 +1,6 @@
 //! The names of nodes, as Kazoo or Curator writes them.
 
-use crate::client::protected::{curator_name, unique_bits};
+use crate::client::unique_name::{curator_name, unique_bits};
 
 /// Whether a recipe lays out its nodes as Kazoo or as Curator does.
 ///
