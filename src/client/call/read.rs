@@ -251,7 +251,7 @@ impl Call<'_> {
         self.progress.synced_session.set(Some(session_key(client)));
     }
 
-    pub(super) fn is_synced(&self, client: &Client) -> bool {
+    pub(in crate::client) fn is_synced(&self, client: &Client) -> bool {
         self.progress.synced_session.get() == Some(session_key(client))
     }
 

@@ -15,8 +15,8 @@
 //! |---|---|
 //! | a [call](super::call) | the caller's, or a recipe's own, such as `zk-latch` |
 //! | a [task](super::task) | the thread that all tasks share |
-//! | a [background request](super::task::background) | the IO thread |
-//! | a [chain of reads](super::call::read_chain) | the thread that waits for it, or else the event thread |
+//! | a [background request](super::background) | the IO thread |
+//! | a [chain of reads](super::read_chain) | the thread that waits for it, or else the event thread |
 
 pub(crate) mod deletion;
 pub(crate) mod existence;

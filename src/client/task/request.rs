@@ -3,13 +3,13 @@
 //! Each method sends the request if it is not in flight yet, and suspends the task until there is a
 //! final reply. After a failure, [`Attempts`] decides whether to retry.
 
+use crate::client::background::Background;
 use crate::client::call::Call;
 use crate::client::call::read::Read;
 use crate::client::op::{self, Operation};
 use crate::client::rules::existence::Existence;
 use crate::client::rules::reread::tolerate_refused_sync;
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit};
-use crate::client::task::background::Background;
 use crate::client::task::{Polled, Turn};
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, Pending};

@@ -9,11 +9,11 @@
 use std::sync::Arc;
 
 use crate::client::Pending;
+use crate::client::background::Background;
 use crate::client::call::Call;
 use crate::client::op::{self, CreateMode};
 use crate::client::rules::deletion::{OwnNode, Proof};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::transaction::{OpResult, Transaction};
 use crate::error::{Applied, Error, Result};
 use crate::proto::code::Code;

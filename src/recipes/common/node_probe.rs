@@ -14,12 +14,12 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+use crate::client::background::Background;
 use crate::client::deleted_flag::DeletedFlag;
 use crate::client::op;
 use crate::client::rules::existence::Existence;
 use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::watch::ArmedWatch;
 use crate::client::watch::watch_queue::WatchQueue;
 use crate::deadline::Deadline;

@@ -25,12 +25,12 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::client::background::Background;
 use crate::client::call::Call;
 use crate::client::call::wait::{Signal, WakeReason};
 use crate::client::op::Version;
 use crate::client::rules::retry::Repeat;
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::transaction::Transaction;
 use crate::deadline::Deadline;
 use crate::error::{Applied, Error, Result};

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::client::background::Background;
 use crate::client::call::wait::Signal;
 use crate::client::op;
 use crate::client::rules::reread::{Reread, WatchCoverage};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::watch::Watch;
 use crate::deadline::Deadline;
 use crate::io::handoff::waiters::Waiters;

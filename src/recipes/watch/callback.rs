@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::client::call::read_chain::Consumer;
+use crate::client::read_chain::Consumer;
 use crate::client::rules::reread::{RereadReason, UNREADABLE_BACKOFF, WatchCoverage};
 use crate::client::watch::states::StateListener;
 use crate::error::{Error, Result};

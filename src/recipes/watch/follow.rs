@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::client::Client;
-use crate::client::call::read_chain::{Consumer, Finished, ReadChain, Step};
 use crate::client::op;
+use crate::client::read_chain::{Consumer, Finished, ReadChain, Step};
 use crate::client::rules::reread::{Reread, RereadReason, must_confirm_absence};
 use crate::client::watch::Watch;
 use crate::error::{Error, Result};

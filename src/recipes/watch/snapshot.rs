@@ -1,7 +1,7 @@
 //! What a watch reads of a node, and how it recognises a state that it has delivered before.
 
-use crate::client::call::read_chain::Step;
 use crate::client::op;
+use crate::client::read_chain::Step;
 use crate::proto::stat::Stat;
 use crate::recipes::watch::follow::{Node, ReadStep, Source};
 use crate::recipes::watch::try_recv::TryRecv;

@@ -6,10 +6,10 @@
 //! usually exists only while the server processes these requests, and its name is no item's name.
 
 use crate::client::Pending;
+use crate::client::background::Background;
 use crate::client::call::Call;
 use crate::client::op::{self, CreateMode, Created, Version};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::transaction::Transaction;
 use crate::error::Result;
 use crate::recipes::common::name_style::NameStyle;

@@ -5,9 +5,9 @@
 //! the holds, with a unique name. Each transaction of the hold needs that node. If somebody deletes
 //! only the hold, the next holder deletes the marker before its caller gets the item.
 
+use crate::client::background::Background;
 use crate::client::op::{self, CreateMode, Version};
 use crate::client::session::Session;
-use crate::client::task::background::Background;
 use crate::client::transaction::Transaction;
 use crate::error::Error;
 use crate::path;

@@ -6,8 +6,8 @@
 //! it is empty: below a new node, the numbers start at 0.
 
 use crate::client::Client;
+use crate::client::background::Background;
 use crate::client::op;
-use crate::client::task::background::Background;
 use crate::path;
 use crate::recipes::common::node_copy::NodeCopy;
 

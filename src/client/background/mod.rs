@@ -12,18 +12,26 @@
 //! A clean-up also continues after [`NoAuth`](crate::Code::NoAuth), with a growing backoff. An
 //! operator may correct the ACL, and the node may hold a lock until it is deleted. Only a late
 //! search ends then.
+//!
+//! | question | file |
+//! |---|---|
+//! | how does a delete continue until a server replies? | [`guaranteed`] |
+//! | which nodes may a create without a reply have left behind? | [`lost_create`] |
+
+mod guaranteed;
+pub(crate) mod lost_create;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::backoff::{Backoff, jittered};
+use crate::client::background::lost_create::{LostCreate, MAX_STALL};
 use crate::client::call::read::Read;
 use crate::client::call::submit::{Admission, decoding_callback};
 use crate::client::op::{self, Operation};
 use crate::client::rules::deletion::{OwnNode, Step};
 use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit, RetryPacer};
-use crate::client::task::lost_create::{LostCreate, MAX_STALL};
 use crate::client::transaction::{OpResult, Transaction};
 use crate::client::watch::ArmedWatch;
 use crate::client::{Client, Scope};
@@ -79,7 +87,7 @@ impl Background {
     }
 
     /// For the clean-up of a node that this client may create again. Tasks can
-    /// [wait](super::Turn::await_clean_up) for it.
+    /// [wait](super::task::Turn::await_clean_up) for it.
     pub(crate) fn of_node(client: &Client, path: &str) -> Self {
         let node = client.scope().options.chroot.to_server_path(path).into();
         Self { node: Some(node), ..Self::of(client) }

@@ -1,11 +1,12 @@
 //! A delete that is repeated until a server replies, and that spares a newer node of the same name.
 //!
-//! Each delete but the first follows a read, which must [show](super::rules::deletion) a node that
+//! Each delete but the first follows a read, which must [show](crate::client::rules::deletion) a node that
 //! already existed when the call began.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::background::Background;
 use crate::client::call::unread_writes::report_unread_failure;
 use crate::client::call::{Call, CallLabel};
 use crate::client::op::sealed::Encode;
@@ -13,7 +14,6 @@ use crate::client::op::{self, Version};
 use crate::client::rules::deletion::{OwnNode, Proof, Step};
 use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::Repeat;
-use crate::client::task::background::Background;
 use crate::client::{Client, Scope};
 use crate::error::{Applied, At, Error, Result};
 use crate::proto::buffer::Buffer;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::client::background::Background;
 use crate::client::call::Call;
 use crate::client::call::pending::Pending;
 use crate::client::call::submit::{Admission, check_len};
@@ -24,7 +25,6 @@ use crate::client::rules::reread::{
     Reread, SessionConnection, WatchCoverage, tolerate_refused_sync,
 };
 use crate::client::rules::retry::RetryPacer;
-use crate::client::task::background::Background;
 use crate::client::watch::{Watch, Watcher};
 use crate::client::{Client, WatchKey};
 use crate::deadline::Deadline;
@@ -134,7 +134,7 @@ impl<T: Send + 'static> ReadChain<T> {
         let finished = call.wait_until(&[], || {
             let mut progress = self.progress.lock();
             if let Some(is_final) = progress.handle_reply() {
-                call.progress.reply_times.note_reply(since.elapsed(), is_final);
+                call.note_reply_time(since.elapsed(), is_final);
                 since = Instant::now();
             }
             progress.finished.take()
