@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::error::{At, Error, Result, Unfinished};
 use crate::io::command::Command;
 use crate::io::shared::Shared;
-use crate::io::threads::Threads;
+use crate::io::startup::Threads;
 use crate::log_targets::OUTAGE;
 use crate::logging::client_log;
 

@@ -1,5 +1,5 @@
 //! The background tasks of one client, and the queue in which they wait for their turn on the [task
-//! thread](super::task_thread).
+//! thread](super::threads::task).
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -10,7 +10,7 @@ use std::thread::Thread;
 use parking_lot::Mutex;
 
 use crate::deadline::Deadline;
-use crate::io::clean_ups::CleanUp;
+use crate::io::ending::clean_ups::CleanUp;
 use crate::io::handoff::waiters::{Schedule, Waiters};
 
 /// The work of a task.

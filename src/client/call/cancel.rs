@@ -6,7 +6,7 @@ use std::thread::{self, Thread};
 
 use parking_lot::Mutex;
 
-use crate::io::clean_ups::{CleanUp, CleanUps};
+use crate::io::ending::clean_ups::{CleanUp, CleanUps};
 
 /// The running calls of a handle and its clones, or of a
 /// [token](crate::client::cancellation), which can be cancelled together.

@@ -8,7 +8,7 @@ use std::time::Instant;
 use crossbeam_channel::Sender;
 
 use crate::error::{Error, Result};
-use crate::io::event_thread::catch_panic;
+use crate::io::catch_panic::catch_panic;
 use crate::io::monitor::{Monitor, RequestEvent, SessionEvent, outcome_of};
 use crate::logging::Label;
 use crate::session::state::SessionState;

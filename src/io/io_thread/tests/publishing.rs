@@ -102,6 +102,7 @@ fn error_names_the_thread_that_cannot_start() {
     let mut shared = Arc::into_inner(shared).unwrap();
     // No system has room for this stack.
     shared.stack_size = Some(1 << 60);
-    let error = crate::io::detached::spawn("zk-prepare", Arc::new(shared), |_| ()).unwrap_err();
+    let error =
+        crate::io::threads::detached::spawn("zk-prepare", Arc::new(shared), |_| ()).unwrap_err();
     assert!(error.to_string().starts_with("cannot start the thread zk-prepare: "), "{error}");
 }

@@ -11,10 +11,11 @@
 //! because client handles hold senders too.
 
 use std::collections::HashMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
+use crate::io::catch_panic::catch_panic;
 use crate::io::handoff::event::{Event, ListenerId, StateCallback, WatchCallback};
+use crate::log_targets::EVENT_THREAD;
 use crate::logging::{Label, client_log};
 use crate::session::watches::WatchId;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
@@ -88,9 +89,11 @@ fn run_with_repeat_interval(events: &Receiver<Event>, label: &Label, interval: D
                 }
                 repeated.push(run);
             }
-            Event::Warn(line) => {
-                catch_panic(label, "logger", || client_log!(Warn, label, "{line}"))
-            }
+            Event::Warn(line) => catch_panic(
+                label,
+                "logger",
+                || client_log!(Warn, label, target: EVENT_THREAD, "{line}"),
+            ),
             Event::Last => break,
         }
     }
@@ -99,17 +102,6 @@ fn run_with_repeat_interval(events: &Receiver<Event>, label: &Label, interval: D
     // together with the last sender.
     for late in events.try_iter() {
         catch_panic(label, "drop of a late event", move || drop(late));
-    }
-}
-
-/// Runs user code and catches its panic, so that later callbacks still run. The default panic hook
-/// has already printed the message. With `panic = "abort"` the process ends.
-pub(crate) fn catch_panic(label: &Label, what: &str, run: impl FnOnce()) {
-    if let Err(payload) = catch_unwind(AssertUnwindSafe(run)) {
-        // The payload is a user's value, and its drop may panic again. The logger may panic too.
-        let _ = catch_unwind(AssertUnwindSafe(move || drop(payload)));
-        let log_panic = || client_log!(Warn, label, "a {what} panicked; the client continues");
-        let _ = catch_unwind(AssertUnwindSafe(log_panic));
     }
 }
 

@@ -4,6 +4,9 @@
 //! The IO thread publishes the session's state. Callers update the counters. A request takes no
 //! lock here, unless it has to wait for an in-flight permit.
 
+pub(crate) mod first_connection;
+pub(crate) mod fork;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -14,10 +17,9 @@ use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 
 use crate::io::abandoned::AbandonedRequests;
-use crate::io::clean_ups::CleanUps;
 use crate::io::command::{Command, Question, QuestionError, Submit};
-use crate::io::first_connection::FirstConnection;
-use crate::io::fork::Creator;
+use crate::io::ending::clean_ups::CleanUps;
+use crate::io::ending::submitted_writes::SubmittedWrites;
 use crate::io::guard_hooks::GuardHooks;
 use crate::io::handoff::event::Event;
 use crate::io::handoff::group_wait::GroupWait;
@@ -31,7 +33,8 @@ use crate::io::monitor::holding::Holdings;
 use crate::io::registry::Registry;
 use crate::io::session_lease::{Loss, SessionLease};
 use crate::io::shard_counters::ShardCounters;
-use crate::io::submitted_writes::SubmittedWrites;
+use crate::io::shared::first_connection::FirstConnection;
+use crate::io::shared::fork::Creator;
 use crate::io::task_queue::TaskQueue;
 use crate::logging::Label;
 use crate::security::Security;
@@ -413,7 +416,7 @@ impl Shared {
         self.missing_features.load(Ordering::Acquire) & u64::from(KEEPER_BIT) != 0
     }
 
-    /// Whether this process is a [fork](crate::io::fork), and so has no IO thread.
+    /// Whether this process is a [fork](crate::io::shared::fork), and so has no IO thread.
     pub(crate) fn is_forked(&self) -> bool {
         self.creator.is_forked()
     }

@@ -7,13 +7,14 @@ use std::thread::{self, JoinHandle};
 
 use crossbeam_channel::unbounded;
 
-use crate::io::event_thread;
+use crate::io::catch_panic::catch_panic;
 use crate::io::handoff::event::{Event, ListenerId};
 use crate::io::handoff::in_flight_limit::InFlightLimit;
 use crate::io::io_thread::{IoThread, MIN_REPORTED_BYTES, Setup};
 use crate::io::monitor::dispatch::{Dispatcher, forward_from_this_thread};
 use crate::io::monitor::thread::{self as monitor_thread, Sampler};
 use crate::io::shared::Shared;
+use crate::io::threads::event as event_thread;
 use crate::logging::client_log;
 use crate::session::state::SessionState;
 
@@ -82,14 +83,14 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
         let shared = shared.clone();
         monitor = Some(thread_builder("zk-monitor").spawn(move || {
             monitor_thread::run(&message_queue, &monitors, &shared);
-            event_thread::catch_panic(&shared.label, "drop of a monitor", move || drop(monitors));
+            catch_panic(&shared.label, "drop of a monitor", move || drop(monitors));
             drop(message_queue);
             drop(monitor_alive);
         })?);
     }
     let event = thread_builder("zk-event").spawn(move || {
         event_thread::run(&event_queue, &label);
-        event_thread::catch_panic(&label, "drop of a monitor", move || drop(monitors));
+        catch_panic(&label, "drop of a monitor", move || drop(monitors));
         drop(event_queue);
         drop(event_alive);
     });
