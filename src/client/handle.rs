@@ -60,7 +60,7 @@ impl ClientCore {
             Err(Error::unfinished("close", Unfinished::Writes))
         } else if !has_ended {
             Err(Error::Timeout { sent: true, at: at() })
-        } else if self.shared.is_session_ended() {
+        } else if self.shared.published.is_session_ended() {
             Ok(())
         } else {
             Err(Error::unfinished("close", Unfinished::Close))
@@ -139,7 +139,7 @@ impl Drop for ClientCore {
         } else if thread::current().id() != self.event_thread {
             self.wait_closed(deadline, writes_until);
             self.log_unread_failures();
-            if !self.shared.is_session_ended() {
+            if !self.shared.published.is_session_ended() {
                 client_log!(Warn, self.shared.label, target: OUTAGE,
                     "no server has confirmed the close: the session and its ephemeral nodes remain \
                      until it times out"

@@ -63,17 +63,17 @@ impl Client {
                 last_failure: Some(Loss::Forked.to_string()),
             };
         }
-        let (state, since) = shared.state_and_since();
+        let (state, since) = shared.published.state_and_since();
         let is_searching = matches!(state, SessionState::Connecting | SessionState::Disconnected);
-        let outage = if is_searching { shared.outage() } else { None };
-        let server = if state.is_connected() { shared.server() } else { None };
+        let outage = if is_searching { shared.published.outage() } else { None };
+        let server = if state.is_connected() { shared.published.server() } else { None };
         Health {
             state,
             since,
             session_id: shared.label.session_id(),
             server: server.map(|server| server.host),
-            sure_for: shared.sure_for(),
-            last_failure: outage.or_else(|| shared.failure()).map(|why| why.to_string()),
+            sure_for: shared.published.sure_for(),
+            last_failure: outage.or_else(|| shared.published.failure()).map(|why| why.to_string()),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::client::builder::ClientBuilder;
 use crate::client::handle::deadline_after;
 use crate::error::{At, ConnectError, Error, FailedHost, Result};
 use crate::io::net::{four_letter, transport};
-use crate::io::shared::ConnectedServer;
+use crate::io::shared::published::ConnectedServer;
 use crate::security::Security;
 use crate::session::hosts::ConnectString;
 
@@ -123,7 +123,7 @@ impl Client {
     /// Up to the call timeout.
     #[doc(alias("command"))]
     pub fn four_letter_word(&self, word: &str) -> Result<String> {
-        let Some(ConnectedServer { host, address }) = self.shared().server() else {
+        let Some(ConnectedServer { host, address }) = self.shared().published.server() else {
             let at = At::new("four_letter_word", "");
             return Err(Error::ConnectionLoss { sent: false, at });
         };

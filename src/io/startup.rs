@@ -108,8 +108,8 @@ pub(crate) fn start(mut setup: Setup) -> io::Result<(Arc<Shared>, Threads)> {
             if run.is_err() {
                 // This is a bug in this crate, or in the user's logger. Close the client, so that
                 // it cannot remain in an undefined state.
-                let (epoch, _) = shared.epoch_and_state();
-                shared.publish_failure("the IO thread panicked");
+                let (epoch, _) = shared.published.epoch_and_state();
+                shared.published.set_failure("the IO thread panicked");
                 shared.publish(epoch, SessionState::Closed);
                 let _ = catch_unwind(AssertUnwindSafe(|| io_thread.abort()));
                 // Log last, because the logger may panic again, as `println!` does on a closed

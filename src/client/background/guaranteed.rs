@@ -46,9 +46,12 @@ impl Client {
     #[doc(alias("guaranteed"))]
     pub fn delete_guaranteed(&self, path: &str, version: impl Into<Version>) -> Result<()> {
         let mut deletion = Deletion {
-            node: OwnNode::new(path.into(), Proof::NotNewerThan(self.shared().heard_zxid())),
+            node: OwnNode::new(
+                path.into(),
+                Proof::NotNewerThan(self.shared().published.heard_zxid()),
+            ),
             version: version.into(),
-            unsent_in_epoch: Some(self.shared().epoch_and_state().0),
+            unsent_in_epoch: Some(self.shared().published.epoch_and_state().0),
         };
         // The delete's own checks come before the read.
         deletion.request().encode(&self.scope().options, &mut Buffer::default())?;
@@ -97,7 +100,7 @@ impl Deletion {
 
     fn attempt(&mut self, client: &Client, call: &Call<'_>) -> Result<()> {
         let found = call.read_after_sync(client, || call.exists(client, &self.node.path))?;
-        let is_first = self.unsent_in_epoch == Some(client.shared().epoch_and_state().0);
+        let is_first = self.unsent_in_epoch == Some(client.shared().published.epoch_and_state().0);
         if is_first {
             self.node.proof = Proof::NotNewerThan(client.last_zxid());
         } else {
@@ -155,7 +158,10 @@ impl Deletion {
         let node = self.node.clone();
         background.identify(Ok(node.first_read()), node, |background, _, step| match step {
             Ok(Step::Delete) => {
-                self.delete_in_session(background, background.scope().shared.epoch_and_state().0);
+                self.delete_in_session(
+                    background,
+                    background.scope().shared.published.epoch_and_state().0,
+                );
             }
             Ok(Step::Spare) => self.warn_of_spared_node(background),
             step => self.finish(background, step),

@@ -135,7 +135,7 @@ impl Background {
         // A reconnect ends the delay early, so the search may have to be repeated.
         let now = Instant::now();
         let may_arrive = now < *lost.arrives_by.get_or_insert(now + MAX_STALL);
-        if may_arrive && lost.connection != self.scope.shared.connection() {
+        if may_arrive && lost.connection != self.scope.shared.published.connection() {
             self.with_schedule(Schedule::LateSearch).delete_lost(lost);
         }
     }
@@ -181,11 +181,11 @@ impl Background {
         let path = node.path.to_string();
         match step {
             Ok(Step::ReadStat) => self.exists(path, |it, found| {
-                let id = it.scope.shared.session_id();
+                let id = it.scope.shared.published.session_id();
                 it.identify(found.map(|found| node.after_stat(found, id)), node, then);
             }),
             Ok(Step::ReadData) => self.read(op::GetData::new(path), |it, read| {
-                let id = it.scope.shared.session_id();
+                let id = it.scope.shared.published.session_id();
                 it.identify(read.map(|read| node.after_data(read, id)), node, then);
             }),
             Ok(Step::ReadParent) => self.exists(node.parent().to_owned(), |it, found| {

@@ -300,7 +300,7 @@ impl Client {
         let encoded = Encoded::without_watch(OpCode::Ping);
         let _ = slot.abandon();
         self.shared().in_flight_limit.force_acquire(0);
-        let (epoch, _) = self.shared().epoch_and_state();
+        let (epoch, _) = self.shared().published.epoch_and_state();
         let admission = Admission::Admitted(WaitPolicy::AsConfigured);
         // If the IO thread has ended, nothing more is sent anyway.
         let _ = self.scope.queue(Buffer::default(), 1, encoded, token, epoch, admission);

@@ -50,10 +50,13 @@ pub(crate) fn failure_to_error(failure: Failure, at: Box<At>, shared: &Shared) -
 /// If the call failed because the client is disconnected, adds the cause of the outage to `error`.
 pub(super) fn add_outage_cause(error: Error, shared: &Shared) -> Error {
     // In a forked child, the mutex of the outage's description may be locked for ever.
-    if !error.lacks_cause() || shared.epoch_and_state().1.is_connected() || shared.is_forked() {
+    if !error.lacks_cause()
+        || shared.published.epoch_and_state().1.is_connected()
+        || shared.is_forked()
+    {
         return error;
     }
-    error.with_cause(shared.outage().unwrap_or_else(|| "not connected".into()))
+    error.with_cause(shared.published.outage().unwrap_or_else(|| "not connected".into()))
 }
 
 const TOO_MANY_EPHEMERALS: &str = "nothing was sent: this session has too many ephemeral nodes. The \

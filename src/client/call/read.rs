@@ -174,7 +174,7 @@ impl Call<'_> {
         mut read: impl FnMut() -> Result<T>,
     ) -> Result<T> {
         self.repeat(client, Repeat::Read, |client| {
-            let (epoch, _) = client.shared().epoch_and_state();
+            let (epoch, _) = client.shared().published.epoch_and_state();
             // The server handles requests in order, so `read` need not wait for these replies.
             let synced = self.submit_auxiliary(client, op::Sync::new(path))?;
             let mut checked = None;
@@ -195,7 +195,9 @@ impl Call<'_> {
             }
             // If the session has changed, the read may have been repeated on a server that never
             // got the `sync`.
-            if client.scope.pinned_epoch.is_none() && client.shared().epoch_and_state().0 != epoch {
+            if client.scope.pinned_epoch.is_none()
+                && client.shared().published.epoch_and_state().0 != epoch
+            {
                 return Err(Error::SessionExpired { sent: false, at: self.at() });
             }
             Ok(found)
@@ -281,5 +283,5 @@ fn is_no_node<T>(reply: &Result<T>) -> bool {
 /// Identifies the current session by client and epoch. One call may use several clients, as a
 /// `MultiLock` does.
 fn session_key(client: &Client) -> (usize, u64) {
-    (std::sync::Arc::as_ptr(client.shared()).addr(), client.shared().epoch_and_state().0)
+    (std::sync::Arc::as_ptr(client.shared()).addr(), client.shared().published.epoch_and_state().0)
 }

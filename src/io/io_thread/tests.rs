@@ -258,10 +258,10 @@ fn failure(slot: &Slot) -> Option<Failure> {
 #[test]
 fn missing_feature_is_known_for_one_session() {
     let fixture = Fixture::new();
-    fixture.shared.publish_missing_features(3, ServerFeature::CreateWithStat as u8);
-    assert!(fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 3));
-    assert!(!fixture.shared.lacks_feature(ServerFeature::CreateWithStat, 4));
-    assert!(!fixture.shared.lacks_feature(ServerFeature::PersistentWatches, 3));
+    fixture.shared.published.set_missing_features(3, ServerFeature::CreateWithStat as u8);
+    assert!(fixture.shared.published.lacks_feature(ServerFeature::CreateWithStat, 3));
+    assert!(!fixture.shared.published.lacks_feature(ServerFeature::CreateWithStat, 4));
+    assert!(!fixture.shared.published.lacks_feature(ServerFeature::PersistentWatches, 3));
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn watch_whose_caller_gave_up_is_removed_when_its_answer_comes() {
     fixture.reply(1, 0, &[]);
     assert_eq!(fixture.wrote(), [OpCode::RemoveWatches.raw()]);
     assert!(!fixture.forgotten().is_empty());
-    assert_eq!(fixture.shared.watch_count(), 0);
+    assert_eq!(fixture.shared.published.watch_count(), 0);
 }
 
 #[test]
@@ -371,10 +371,10 @@ fn watch_count_falls_with_the_handle() {
     fixture.turn();
     fixture.reply(1, 0, &[]);
     assert!(slot.is_done());
-    assert_eq!(fixture.shared.watch_count(), 1);
+    assert_eq!(fixture.shared.published.watch_count(), 1);
     fixture.shared.command(Command::Unwatch { path: "/a".into(), id: WatchId(1) }).unwrap();
     fixture.turn();
-    assert_eq!(fixture.shared.watch_count(), 0);
+    assert_eq!(fixture.shared.published.watch_count(), 0);
 }
 
 #[test]
@@ -526,9 +526,9 @@ fn session_is_certain_when_connected_is_reported_and_only_on_a_server_that_write
         let mut fixture = Fixture::with(|setup| setup.first_result = Some(first));
         fixture.connect(7, read_only);
         assert_eq!(result.try_recv(), Ok(Ok(())));
-        assert_eq!(fixture.shared.lease().loss().is_some(), read_only);
+        assert_eq!(fixture.shared.published.lease().loss().is_some(), read_only);
         fixture.turn();
-        assert_eq!(fixture.shared.lease().loss().is_some(), read_only);
+        assert_eq!(fixture.shared.published.lease().loss().is_some(), read_only);
     }
 }
 
@@ -544,12 +544,12 @@ fn lease_says_why_it_ended() {
     for (end, loss) in [(silence, Loss::Silence), (expired, Loss::Expired), (closed, Loss::Closed)]
     {
         let mut fixture = Fixture::connected();
-        let lease = fixture.shared.lease();
+        let lease = fixture.shared.published.lease();
         assert_eq!(lease.loss(), None);
         end(&mut fixture);
         assert_eq!(lease.loss(), Some(loss));
         if loss == Loss::Expired {
-            assert_eq!(fixture.shared.lease_until(), None, "there is no session");
+            assert_eq!(fixture.shared.published.lease_until(), None, "there is no session");
         }
     }
 }

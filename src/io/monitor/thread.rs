@@ -43,11 +43,11 @@ impl Sampler {
         &mut self,
         shared: &Shared,
     ) -> impl Fn(&dyn Monitor, Option<&str>) + Send + use<> {
-        let is_connected = shared.epoch_and_state().1 == SessionState::Connected;
+        let is_connected = shared.published.epoch_and_state().1 == SessionState::Connected;
         let losses = shared.counters.losses.get();
         let gauges = Gauges {
             is_connected,
-            is_ready: is_connected && !shared.sure_for().is_zero(),
+            is_ready: is_connected && !shared.published.sure_for().is_zero(),
             callbacks_waiting: shared.events.len(),
             new_losses: losses - self.reported_losses,
             jobs: shared.jobs.stats(),

@@ -158,6 +158,6 @@ pub(crate) struct SessionMark((u64, SessionState), u64);
 
 impl SessionMark {
     pub(crate) fn of(shared: &Shared) -> Self {
-        Self(shared.epoch_and_state(), shared.connection())
+        Self(shared.published.epoch_and_state(), shared.published.connection())
     }
 }

@@ -227,7 +227,7 @@ impl Glob {
 
     fn wait_until(&self, from: i64, deadline: Deadline) -> Result<GlobNews> {
         let shared = self.target.client.shared();
-        let connection = || (shared.connection(), shared.epoch_and_state());
+        let connection = || (shared.published.connection(), shared.published.epoch_and_state());
         self.target.run(deadline, CallLabel::wait_for("wait", "a change"), |call| {
             loop {
                 let checked = connection();

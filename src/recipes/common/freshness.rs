@@ -14,7 +14,8 @@ pub(crate) fn is_current(client: &Client, last_read: impl FnOnce() -> Option<u64
     // Check the client's state first, for two reasons. The connection number grows before the state
     // becomes connected. And a forked child must not take the locks in `last_read`.
     client.state().is_connected()
-        && last_read().is_some_and(|connection| connection >= client.shared().connection())
+        && last_read()
+            .is_some_and(|connection| connection >= client.shared().published.connection())
 }
 
 /// What is needed to tell whether the result of a read is still fresh.

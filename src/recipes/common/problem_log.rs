@@ -64,7 +64,7 @@ impl ProblemLog {
 
     /// Returns a time within which a process that has crashed loses its nodes.
     pub(crate) fn long_wait(&self) -> Duration {
-        MIN_LONG_WAIT.max(2 * self.scope.shared.timeout())
+        MIN_LONG_WAIT.max(2 * self.scope.shared.published.timeout())
     }
 
     /// Notes that the handle has no problem, and waits for nothing.

@@ -122,7 +122,7 @@ impl PendingSibling {
         }
         let contenders = target.shared_state::<LocalContenders>();
         *contenders.pending_count.lock() += 1;
-        let connection = target.client.shared().connection();
+        let connection = target.client.shared().published.connection();
         Some(Self { siblings: Siblings { contenders, role, connection } })
     }
 
@@ -332,7 +332,7 @@ impl SiblingHandle {
     /// success does not prove that the successor is first in line. Then the hand-over is not
     /// recorded, and the successor lists the contenders.
     fn finish_hand_over(self, shared: &Shared) {
-        if shared.connection() == self.own_entry.connection {
+        if shared.published.connection() == self.own_entry.connection {
             self.own_entry.state.lock().stage = SiblingStage::HandedOver;
         }
         // Setting the stage has woken nobody. The drop wakes the successor.

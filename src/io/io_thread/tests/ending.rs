@@ -101,7 +101,7 @@ fn client_ends_with_the_confirmation_though_the_server_does_not_hang_up() {
     fixture.wrote();
     assert!(!fixture.io.has_ended);
     fixture.reply(1, 0, &[]);
-    assert!(fixture.io.has_ended && fixture.shared.is_session_ended());
+    assert!(fixture.io.has_ended && fixture.shared.published.is_session_ended());
 }
 
 #[test]

@@ -16,18 +16,18 @@ fn number_of_the_connection_is_published_with_its_state() {
     let mut fixture = Fixture::new();
     fixture.io.connection_number = 3;
     fixture.connect(7, false);
-    assert_eq!(fixture.shared.connection(), 3);
+    assert_eq!(fixture.shared.published.connection(), 3);
 }
 
 #[test]
 fn lease_that_a_caller_found_lost_is_replaced() {
     let mut fixture = Fixture::connected();
-    let lease = fixture.shared.lease();
+    let lease = fixture.shared.published.lease();
     assert_eq!(lease.wait(Instant::now()), None);
     lease.lose(Loss::Silence);
     fixture.turn();
     assert_eq!(Arc::strong_count(&lease), 1, "the IO thread has ended it");
-    assert_eq!(fixture.shared.lease().loss(), None);
+    assert_eq!(fixture.shared.published.lease().loss(), None);
 }
 
 #[test]

@@ -42,6 +42,6 @@ fn removal_covers_the_reads_in_flight() {
     watcher.mark_removed();
     fixture.io.remove_shared_watcher(&watcher, Instant::now());
     fixture.reply(2, 0, &[]);
-    assert_eq!(fixture.shared.watch_count(), 0);
+    assert_eq!(fixture.shared.published.watch_count(), 0);
     assert!(fixture.wrote().is_empty(), "the removal is local");
 }

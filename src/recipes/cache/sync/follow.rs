@@ -170,7 +170,7 @@ impl Follower {
     fn take_batch(&mut self, sync: &TreeSync) -> Polled<Option<FollowState>> {
         // The events of all transactions up to this zxid are in the queue already.
         let seen_zxid = sync.seen_zxid.get();
-        let connection = sync.client.shared().connection();
+        let connection = sync.client.shared().published.connection();
         let reason = sync.client.scope().reread_reason(&self.reread, false);
         // Drain under the tree's lock, so that a reader finds either the event still queued or the
         // tree marked as stale.
