@@ -558,7 +558,7 @@ const MECHANISM_CODE: c_int = 2;
 
 #[cfg(unix)]
 #[cfg(test)]
-#[path = "library/tests/scripted.rs"]
+#[path = "tests/scripted.rs"]
 pub(super) mod scripted;
 
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
