@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use crate::io::handoff::waiters::Waiters;
-use crate::io::monitor::holding::Holding;
+use crate::io::monitor::monitored_hold::MonitoredHold;
 use crate::io::session_lease::Loss;
 
 /// A flag that is set once a guard's node is known to be deleted. The guard shares it with all code
@@ -14,7 +14,7 @@ use crate::io::session_lease::Loss;
 pub(crate) struct DeletedFlag {
     is_known: AtomicBool,
     pub(crate) waiters: Waiters,
-    holding: OnceLock<Weak<Holding>>,
+    hold: OnceLock<Weak<MonitoredHold>>,
 }
 
 impl DeletedFlag {
@@ -24,17 +24,17 @@ impl DeletedFlag {
         self.waiters.wake_all();
     }
 
-    /// Reports the deletion to the monitors of `holding`, now or when it becomes known.
-    pub(super) fn report_to(&self, holding: &Arc<Holding>) {
-        let _ = self.holding.set(Arc::downgrade(holding));
+    /// Reports the deletion to the monitors of `hold`, now or when it becomes known.
+    pub(super) fn report_to(&self, hold: &Arc<MonitoredHold>) {
+        let _ = self.hold.set(Arc::downgrade(hold));
         if self.is_known() {
             self.report_to_monitors();
         }
     }
 
     fn report_to_monitors(&self) {
-        if let Some(holding) = self.holding.get().and_then(Weak::upgrade) {
-            holding.lose(Loss::NodeDeleted);
+        if let Some(hold) = self.hold.get().and_then(Weak::upgrade) {
+            hold.lose(Loss::NodeDeleted);
         }
     }
 

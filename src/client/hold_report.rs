@@ -13,7 +13,7 @@ use crate::client::deleted_flag::DeletedFlag;
 use crate::client::session::Session;
 use crate::error::{Error, RecipeError, Result};
 use crate::io::monitor::RecipeChange;
-use crate::io::monitor::holding::{Holding, Subject};
+use crate::io::monitor::monitored_hold::{MonitoredHold, Subject};
 use crate::io::session_lease::Loss;
 
 /// The wait for a lock, a semaphore's leases or a leadership.
@@ -51,9 +51,9 @@ impl WaitReport {
             let subject =
                 Subject { session_id: session.id(), fence: Some(fence), ..subject.clone() };
             subject.report(RecipeChange::Acquired, since.elapsed());
-            let holding = session.shared().holdings.begin(subject, session.lease().clone());
-            deletion.report_to(&holding);
-            holding
+            let hold = session.shared().monitored_holds.begin(subject, session.lease().clone());
+            deletion.report_to(&hold);
+            hold
         }))
     }
 }
@@ -72,20 +72,20 @@ impl Drop for WaitReport {
 
 /// Reports how long a guard has held its lock, and how that ended.
 #[derive(Debug, Default)]
-pub(crate) struct HoldReport(Option<Arc<Holding>>);
+pub(crate) struct HoldReport(Option<Arc<MonitoredHold>>);
 
 impl HoldReport {
     /// Reports the hold as lost, unless its end was reported before.
     pub(crate) fn lose(&self, loss: Loss) {
-        if let Some(holding) = &self.0 {
-            holding.lose(loss);
+        if let Some(hold) = &self.0 {
+            hold.lose(loss);
         }
     }
 
     /// Reports that work under the hold has failed after `duration`. The hold goes on.
     pub(crate) fn fail(&self, duration: Duration) {
-        if let Some(holding) = &self.0 {
-            holding.subject.report(RecipeChange::Failed, duration);
+        if let Some(hold) = &self.0 {
+            hold.subject.report(RecipeChange::Failed, duration);
         }
     }
 
@@ -94,13 +94,13 @@ impl HoldReport {
     pub(crate) fn release(&self, release: impl FnOnce() -> Result<()>) -> Result<()> {
         let ended = self.0.as_ref().and_then(|it| Some((it, it.end()?, it.lease.loss())));
         let released = release();
-        if let Some((holding, held, loss)) = ended {
+        if let Some((hold, held, loss)) = ended {
             let loss = loss.or(match released {
                 Err(Error::Recipe { why: RecipeError::NotHeld, .. }) => Some(Loss::NodeDeleted),
                 Err(Error::SessionExpired { .. }) => Some(Loss::Expired),
                 _ => None,
             });
-            holding.subject.report(loss.map_or(RecipeChange::Released, RecipeChange::Lost), held);
+            hold.subject.report(loss.map_or(RecipeChange::Released, RecipeChange::Lost), held);
         }
         released
     }

@@ -42,7 +42,7 @@ pub(crate) struct ReadChain<T> {
 }
 
 /// Returns the first step of each attempt. Its argument is true if a `sync` has gone before.
-pub(crate) type FirstStep<T> = Box<dyn Fn(bool) -> Step<T> + Send>;
+pub(crate) type FirstStep<T> = Box<dyn Fn(bool) -> ChainStep<T> + Send>;
 
 /// Who uses the result of a chain.
 pub(crate) enum Consumer<'a> {
@@ -66,7 +66,7 @@ pub(crate) struct Finished<T> {
 }
 
 /// What a chain does next.
-pub(crate) enum Step<T> {
+pub(crate) enum ChainStep<T> {
     Done(T),
     /// Start again, because the nodes have changed between two replies.
     Again,
@@ -155,7 +155,7 @@ impl<T: Send + 'static> ReadChain<T> {
     }
 }
 
-impl<T: Send + 'static> Step<T> {
+impl<T: Send + 'static> ChainStep<T> {
     /// Sends `read`. `then` must return a temporary failure as its error, or ignore it on purpose.
     pub(crate) fn read<O: Operation + 'static>(
         read: O,
@@ -204,7 +204,7 @@ pub(crate) struct Progress<T> {
 pub(crate) struct Request<T> {
     slot: Slot,
     /// Takes the reply. It is dropped before `watch`, so that an abandoned request sets no watch.
-    then: Box<dyn FnOnce() -> Result<Step<T>> + Send>,
+    then: Box<dyn FnOnce() -> Result<ChainStep<T>> + Send>,
     watch: Option<Watch>,
 }
 
@@ -228,14 +228,14 @@ impl<T: Send + 'static> Progress<T> {
             self.connection.replace(connection).is_some_and(|it| it != connection);
         let reread = Reread::after_read(WatchCoverage::ChangesUntilReconnect, connection, time);
         let next = match next {
-            Ok(Step::Synced) => {
+            Ok(ChainStep::Synced) => {
                 (self.reread, self.is_synced) = (Some(reread), true);
                 Ok(self.restart())
             }
             Ok(_) if has_reconnected || self.needs_sync(connection) => Ok(self.restart()),
-            Ok(Step::Done(found)) => {
+            Ok(ChainStep::Done(found)) => {
                 self.reread = Some(reread);
-                Ok(Step::Done(found))
+                Ok(ChainStep::Done(found))
             }
             Err(_) if !is_final => Ok(self.restart()),
             next => next,
@@ -251,28 +251,30 @@ impl<T: Send + 'static> Progress<T> {
     }
 
     /// Begins an attempt, and returns its first step.
-    fn restart(&mut self) -> Step<T> {
+    fn restart(&mut self) -> ChainStep<T> {
         self.connection = None;
         if !self.needs_sync(self.signal.client.scope().connection()) {
             return (self.first_step)(self.is_synced);
         }
-        Step::read(op::Sync::new("/"), |reply| tolerate_refused_sync(reply).map(|()| Step::Synced))
+        ChainStep::read(op::Sync::new("/"), |reply| {
+            tolerate_refused_sync(reply).map(|()| ChainStep::Synced)
+        })
     }
 
-    fn run(&mut self, mut step: Step<T>, call: Option<&Call<'_>>) -> Result<()> {
+    fn run(&mut self, mut step: ChainStep<T>, call: Option<&Call<'_>>) -> Result<()> {
         loop {
             match step {
-                Step::Again | Step::Synced => step = self.restart(),
-                Step::AfterSync(next) => {
+                ChainStep::Again | ChainStep::Synced => step = self.restart(),
+                ChainStep::AfterSync(next) => {
                     self.sync = Some(self.submit(op::Sync::new("/"), &Slot::take(), call)?.0);
                     self.is_synced = true;
                     step = *next;
                 }
-                Step::Send(send) => {
+                ChainStep::Send(send) => {
                     self.request = Some(send(self, call)?);
                     return Ok(());
                 }
-                Step::Done(found) => {
+                ChainStep::Done(found) => {
                     self.finish(Ok(found));
                     return Ok(());
                 }
@@ -288,7 +290,7 @@ impl<T: Send + 'static> Progress<T> {
     fn request<O: Operation>(
         &mut self,
         read: O,
-        then: impl FnOnce(Result<O::Reply>) -> Result<Step<T>> + Send + 'static,
+        then: impl FnOnce(Result<O::Reply>) -> Result<ChainStep<T>> + Send + 'static,
         call: Option<&Call<'_>>,
     ) -> Result<(Request<T>, WatchKey)> {
         let slot = Slot::take();

@@ -16,7 +16,7 @@ use std::fmt;
 use crate::error::{ConnectError, ConnectFailure};
 use crate::proto::code::Code;
 use crate::secret::Secret;
-use crate::session::sasl::{Mechanism, Step, unavailable};
+use crate::session::sasl::{Mechanism, SaslStep, unavailable};
 
 /// One exchange.
 pub(crate) struct DigestMd5 {
@@ -97,19 +97,19 @@ impl Mechanism for DigestMd5 {
         Secret::default()
     }
 
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<SaslStep, ConnectError> {
         let token = reply.map_err(|code| self.refusal_error(code))?;
         match (&self.stage, token) {
             (DigestStage::Started, None) => Err(unavailable()),
             (DigestStage::Started, Some(challenge)) => {
-                self.prove(challenge).map(Step::Send).map_err(|why| {
+                self.prove(challenge).map(SaslStep::Send).map_err(|why| {
                     let why = format!("the server's DIGEST-MD5 challenge is not valid: {why}");
                     ConnectError::new(ConnectFailure::SaslUnavailable, why)
                 })
             }
             (DigestStage::Proving { rspauth }, Some(proof)) => {
                 if proof.strip_prefix(b"rspauth=") == Some(rspauth.as_bytes()) {
-                    return Ok(Step::Done);
+                    return Ok(SaslStep::Done);
                 }
                 let why = "the server did not prove that it knows the password";
                 Err(ConnectError::new(ConnectFailure::Credentials, why))
@@ -252,9 +252,9 @@ mod tests {
         DigestMd5::new("bob".into(), password.into(), "3q2+78r+ur4=".into())
     }
 
-    fn sent_token(step: Result<Step, ConnectError>) -> String {
+    fn sent_token(step: Result<SaslStep, ConnectError>) -> String {
         match step {
-            Ok(Step::Send(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
+            Ok(SaslStep::Send(token)) => String::from_utf8(token.expose().to_vec()).unwrap(),
             other => panic!("{other:?}"),
         }
     }
@@ -272,7 +272,7 @@ mod tests {
              digest-uri=\"zookeeper/zk-sasl-md5\",response=946f7ac964abd25d3f66a5eb3157a673,qop=auth"
         );
         let proof = b"rspauth=f6838b2167ca17891f7d1d22f2fbd1a9";
-        assert!(matches!(bob.answer(Ok(Some(proof))), Ok(Step::Done)));
+        assert!(matches!(bob.answer(Ok(Some(proof))), Ok(SaslStep::Done)));
     }
 
     #[test]

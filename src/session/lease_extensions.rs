@@ -70,7 +70,7 @@ impl LeaseExtensions {
         self.forget_before(sent);
         let last = self.arrivals.front().copied().filter(|at| *at <= sent);
         let last = last.map_or(handshake_at, |at| at.max(handshake_at));
-        let from = sent.min(last + timing.max_lease_step);
+        let from = sent.min(last + timing.max_lease_extension);
         let is_recorded = self.record(sent, now, timing);
         LeaseExtension { from, needs_heartbeat: is_recorded && now > from + timing.max_lease_lag }
     }

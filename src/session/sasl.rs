@@ -18,14 +18,14 @@ pub(crate) trait Mechanism: fmt::Debug + Send {
 
     /// Handles the reply to the last token: the server's token, which may be null, or its refusal.
     /// A null token is not an empty one.
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError>;
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<SaslStep, ConnectError>;
 }
 
 /// The next step of an exchange.
 #[derive(Debug)]
-// Without the features `sasl` and `gssapi`, no mechanism creates a `Step`.
+// Without the features `sasl` and `gssapi`, no mechanism creates a `SaslStep`.
 #[cfg_attr(not(any(feature = "sasl", feature = "gssapi")), allow(dead_code))]
-pub(crate) enum Step {
+pub(crate) enum SaslStep {
     /// Send this token.
     Send(Secret),
     /// Both sides are authenticated.

@@ -34,7 +34,7 @@ pub(crate) struct Timing {
     pub(crate) min_silence_before_move: Duration,
     /// How far beyond the previous renewing reply a reply may
     /// [move the lease's start](super::lease_extensions).
-    pub(crate) max_lease_step: Duration,
+    pub(crate) max_lease_extension: Duration,
     /// How far the lease's start may lag behind a reply before the client acts.
     pub(crate) max_lease_lag: Duration,
     /// The shortest time between two recorded arrivals of renewing replies.
@@ -56,7 +56,7 @@ impl Timing {
             handshake_time: timeout / 3,
             time_for_move: timeout / 5,
             min_silence_before_move: timeout * 17 / 40,
-            max_lease_step: timeout / 8,
+            max_lease_extension: timeout / 8,
             max_lease_lag: timeout / 16,
             arrival_interval: timeout / 64,
             max_read_transfer: timeout / 16,
@@ -110,7 +110,7 @@ mod tests {
             // For an idle client, the leader is behind by less than two heartbeat intervals.
             assert!(2 * it.ping_interval <= margin, "{it:?}");
             // A late reply may have renewed nothing. It uses at most half of the margin.
-            assert!(2 * it.max_lease_step <= margin, "{it:?}");
+            assert!(2 * it.max_lease_extension <= margin, "{it:?}");
         }
     }
 
@@ -131,7 +131,7 @@ mod tests {
     fn healthy_connection_costs_no_guard() {
         for it in timings() {
             // Regular heartbeats extend the lease in full, and an unrecorded arrival is no lag.
-            assert!(it.ping_interval <= it.max_lease_step, "{it:?}");
+            assert!(it.ping_interval <= it.max_lease_extension, "{it:?}");
             assert!(it.arrival_interval < it.max_lease_lag, "{it:?}");
             // A heartbeat behind a full read window does not make its server look silent.
             let longest_wait = it.max_read_transfer + it.max_read_latency;

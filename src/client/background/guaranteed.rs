@@ -11,7 +11,7 @@ use crate::client::call::unread_writes::report_unread_failure;
 use crate::client::call::{Call, CallLabel};
 use crate::client::op::sealed::Encode;
 use crate::client::op::{self, Version};
-use crate::client::rules::deletion::{OwnNode, Proof, Step};
+use crate::client::rules::deletion::{DeletionStep, OwnNode, Proof};
 use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::Repeat;
 use crate::client::{Client, Scope};
@@ -105,13 +105,13 @@ impl Deletion {
             self.node.proof = Proof::NotNewerThan(client.last_zxid());
         } else {
             let step = match self.node.after_stat(found, client.session_id()) {
-                Step::Done => return Ok(()),
-                Step::ReadParent => {
+                DeletionStep::Done => return Ok(()),
+                DeletionStep::ReadParent => {
                     self.node.after_parent(call.exists(client, self.node.parent())?)
                 }
                 step => step,
             };
-            if step != Step::Delete {
+            if step != DeletionStep::Delete {
                 self.warn_of_spared_node(&Background::of(client));
                 // Only a czxid proves that the call's own node is gone.
                 let refusal = Error::Refused { code: Code::NoAuth, at: call.at() };
@@ -157,13 +157,13 @@ impl Deletion {
     fn delete_after_check(self, background: &Background) {
         let node = self.node.clone();
         background.identify(Ok(node.first_read()), node, |background, _, step| match step {
-            Ok(Step::Delete) => {
+            Ok(DeletionStep::Delete) => {
                 self.delete_in_session(
                     background,
                     background.scope().shared.published.epoch_and_state().0,
                 );
             }
-            Ok(Step::Spare) => self.warn_of_spared_node(background),
+            Ok(DeletionStep::Spare) => self.warn_of_spared_node(background),
             step => self.finish(background, step),
         });
     }

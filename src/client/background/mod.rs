@@ -29,7 +29,7 @@ use crate::client::background::lost_create::{LostCreate, MAX_STALL};
 use crate::client::call::read::Read;
 use crate::client::call::submit::{Admission, decoding_callback};
 use crate::client::op::{self, Operation};
-use crate::client::rules::deletion::{OwnNode, Step};
+use crate::client::rules::deletion::{DeletionStep, OwnNode};
 use crate::client::rules::existence::Existence;
 use crate::client::rules::retry::{AfterFailure, Attempts, Repeat, RetryLimit, RetryPacer};
 use crate::client::transaction::{OpResult, Transaction};
@@ -47,14 +47,14 @@ use crate::proto::child_names::ChildNames;
 #[derive(Clone, Debug)]
 pub(crate) struct Background {
     scope: Arc<Scope>,
-    schedule: Schedule,
+    attempt_time: AttemptTime,
     /// See [`of_node`](Self::of_node).
     node: Option<Arc<str>>,
 }
 
 /// When an attempt of a clean-up is sent, and why then.
 #[derive(Clone, Copy, Debug)]
-enum Schedule {
+enum AttemptTime {
     /// At once. A detach waits only for these attempts.
     Now,
     /// After a backoff, because the last attempt got `NoAuth`. The client has warned of that.
@@ -63,7 +63,7 @@ enum Schedule {
     LateSearch,
 }
 
-impl Schedule {
+impl AttemptTime {
     /// Returns the longest wait before the attempt. The jitter takes off up to half.
     fn delay(self) -> Duration {
         match self {
@@ -94,11 +94,11 @@ impl Background {
     }
 
     pub(in crate::client) fn of_scope(scope: Arc<Scope>) -> Self {
-        Self { scope, schedule: Schedule::Now, node: None }
+        Self { scope, attempt_time: AttemptTime::Now, node: None }
     }
 
-    fn with_schedule(&self, schedule: Schedule) -> Self {
-        Self { schedule, ..self.clone() }
+    fn with_attempt_time(&self, attempt_time: AttemptTime) -> Self {
+        Self { attempt_time, ..self.clone() }
     }
 
     pub(crate) fn scope(&self) -> &Scope {
@@ -108,7 +108,7 @@ impl Background {
     /// Deletes `node`. Its name must never be reused, because the delete may be sent again.
     pub(crate) fn delete(&self, node: String) {
         let delete = op::Delete::new(node.clone());
-        self.send(delete, Repeat::Idempotent, self.schedule.delay(), |background, deleted| {
+        self.send(delete, Repeat::Idempotent, self.attempt_time.delay(), |background, deleted| {
             background.continue_after(deleted, |again| again.delete(node));
         });
     }
@@ -124,7 +124,9 @@ impl Background {
                 }
             };
             for name in names.iter().filter(|name| lost.has_made(name)) {
-                background.with_schedule(Schedule::Now).delete(path::join(&lost.parent, name));
+                background
+                    .with_attempt_time(AttemptTime::Now)
+                    .delete(path::join(&lost.parent, name));
             }
             background.delete_lost_later(lost);
         });
@@ -136,14 +138,14 @@ impl Background {
         let now = Instant::now();
         let may_arrive = now < *lost.arrives_by.get_or_insert(now + MAX_STALL);
         if may_arrive && lost.connection != self.scope.shared.published.connection() {
-            self.with_schedule(Schedule::LateSearch).delete_lost(lost);
+            self.with_attempt_time(AttemptTime::LateSearch).delete_lost(lost);
         }
     }
 
     /// Deletes a node whose name others may use too, if a read shows that it is the one that is meant.
     pub(crate) fn delete_if_own(&self, node: OwnNode) {
         self.identify(Ok(node.first_read()), node, |background, node, step| match step {
-            Ok(Step::Delete) => background.delete_own(node),
+            Ok(DeletionStep::Delete) => background.delete_own(node),
             step => background.continue_after(step, |again| again.delete_if_own(node)),
         });
     }
@@ -174,30 +176,32 @@ impl Background {
     /// Sends the reads that `node` asks for, from `step` on. `then` gets the step that follows them.
     pub(in crate::client) fn identify(
         &self,
-        step: Result<Step>,
+        step: Result<DeletionStep>,
         mut node: OwnNode,
-        then: impl FnOnce(&Self, OwnNode, Result<Step>) + Send + 'static,
+        then: impl FnOnce(&Self, OwnNode, Result<DeletionStep>) + Send + 'static,
     ) {
         let path = node.path.to_string();
         match step {
-            Ok(Step::ReadStat) => self.exists(path, |it, found| {
+            Ok(DeletionStep::ReadStat) => self.exists(path, |it, found| {
                 let id = it.scope.shared.published.session_id();
                 it.identify(found.map(|found| node.after_stat(found, id)), node, then);
             }),
-            Ok(Step::ReadData) => self.read(op::GetData::new(path), |it, read| {
+            Ok(DeletionStep::ReadData) => self.read(op::GetData::new(path), |it, read| {
                 let id = it.scope.shared.published.session_id();
                 it.identify(read.map(|read| node.after_data(read, id)), node, then);
             }),
-            Ok(Step::ReadParent) => self.exists(node.parent().to_owned(), |it, found| {
+            Ok(DeletionStep::ReadParent) => self.exists(node.parent().to_owned(), |it, found| {
                 it.identify(found.map(|found| node.after_parent(found)), node, then);
             }),
             // This follows the read of the stat, so it needs no `sync` of its own.
-            Ok(Step::ReadEphemerals) => {
+            Ok(DeletionStep::ReadEphemerals) => {
                 self.send(op::GetEphemerals::new(path), Repeat::Read, Duration::ZERO, |it, own| {
                     it.identify(own.map(|own| node.after_ephemerals(&own)), node, then);
                 });
             }
-            Ok(Step::Delete | Step::Spare | Step::Done) | Err(_) => then(self, node, step),
+            Ok(DeletionStep::Delete | DeletionStep::Spare | DeletionStep::Done) | Err(_) => {
+                then(self, node, step)
+            }
         }
     }
 
@@ -230,12 +234,15 @@ impl Background {
         op: O,
         then: impl FnOnce(&Self, Result<O::Reply>) + Send + 'static,
     ) {
-        self.send(op::Sync::new("/"), Repeat::Read, self.schedule.delay(), |background, synced| {
-            match synced {
+        self.send(
+            op::Sync::new("/"),
+            Repeat::Read,
+            self.attempt_time.delay(),
+            |background, synced| match synced {
                 Ok(_) => background.send(op, Repeat::Read, Duration::ZERO, then),
                 Err(error) => then(background, Err(error)),
-            }
-        });
+            },
+        );
     }
 
     /// Commits a transaction that does no harm if it is sent twice.
@@ -311,9 +318,9 @@ impl Background {
             Ok(epoch) => epoch,
             Err(error) => return then(self, Err(error)),
         };
-        let clean_up = match self.schedule {
-            Schedule::Now => Some(scope.shared.clean_ups.begin_for(self.node.clone())),
-            Schedule::AfterNoAuth { .. } | Schedule::LateSearch => None,
+        let clean_up = match self.attempt_time {
+            AttemptTime::Now => Some(scope.shared.clean_ups.begin_for(self.node.clone())),
+            AttemptTime::AfterNoAuth { .. } | AttemptTime::LateSearch => None,
         };
         let background = self.clone();
         let path = op.path().to_owned();
@@ -353,15 +360,15 @@ impl Background {
             Err(error) if error.is_no_auth() => error,
             _ => return self.warn_of_refusal(result),
         };
-        let backoff = match self.schedule {
-            Schedule::Now => {
+        let backoff = match self.attempt_time {
+            AttemptTime::Now => {
                 self.warn(format!("will be tried again: {error}"));
                 NO_AUTH_BACKOFF.first
             }
-            Schedule::AfterNoAuth { backoff } => NO_AUTH_BACKOFF.after(backoff),
-            Schedule::LateSearch => return self.warn_of_refusal(result),
+            AttemptTime::AfterNoAuth { backoff } => NO_AUTH_BACKOFF.after(backoff),
+            AttemptTime::LateSearch => return self.warn_of_refusal(result),
         };
-        again(&self.with_schedule(Schedule::AfterNoAuth { backoff }));
+        again(&self.with_attempt_time(AttemptTime::AfterNoAuth { backoff }));
     }
 
     /// Adds a retry to the client's counters, without a backoff. This is for requests that the

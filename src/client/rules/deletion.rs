@@ -46,7 +46,7 @@ pub(crate) struct OwnNode {
 
 /// The next request for an [`OwnNode`]. The reply to a read goes to the method that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum DeletionStep {
     /// See [`OwnNode::after_stat`].
     ReadStat,
     /// See [`OwnNode::after_data`].
@@ -73,45 +73,49 @@ impl OwnNode {
     }
 
     /// Returns the read with which a check in the background begins. A call begins with the stat.
-    pub(crate) fn first_read(&self) -> Step {
+    pub(crate) fn first_read(&self) -> DeletionStep {
         let needs_no_permission = matches!(self.proof, Proof::Session | Proof::NotNewerThan(_));
-        if needs_no_permission { Step::ReadStat } else { Step::ReadData }
+        if needs_no_permission { DeletionStep::ReadStat } else { DeletionStep::ReadData }
     }
 
     /// Handles the result of an `exists`. `session_id` must be read after its reply: a session that
     /// began on a read-only server has the id 0 at first, which is the owner of every persistent node.
-    pub(crate) fn after_stat(&self, found: Existence, session_id: i64) -> Step {
+    pub(crate) fn after_stat(&self, found: Existence, session_id: i64) -> DeletionStep {
         match (found, &self.proof, self.czxid) {
-            (Existence::Absent, ..) => Step::Done,
+            (Existence::Absent, ..) => DeletionStep::Done,
             (Existence::Present(stat), _, Some(czxid)) => delete_if(stat.czxid == czxid),
             (Existence::Present(stat), proof, None) => {
-                proof.accepts(&stat, None, session_id).map_or(Step::ReadData, delete_if)
+                proof.accepts(&stat, None, session_id).map_or(DeletionStep::ReadData, delete_if)
             }
-            (Existence::Hidden, Proof::Session, _) => Step::ReadEphemerals,
-            (Existence::Hidden, Proof::NotNewerThan(_), _) => Step::ReadParent,
-            (Existence::Hidden, ..) if self.was_hidden => Step::Delete,
+            (Existence::Hidden, Proof::Session, _) => DeletionStep::ReadEphemerals,
+            (Existence::Hidden, Proof::NotNewerThan(_), _) => DeletionStep::ReadParent,
+            (Existence::Hidden, ..) if self.was_hidden => DeletionStep::Delete,
             // That read fails with `NoAuth` if the node is still hidden.
-            (Existence::Hidden, ..) => Step::ReadData,
+            (Existence::Hidden, ..) => DeletionStep::ReadData,
         }
     }
 
     /// Like [`after_stat`](Self::after_stat), for the reply to a `getData`.
-    pub(crate) fn after_data(&mut self, (data, stat): (Vec<u8>, Stat), session_id: i64) -> Step {
+    pub(crate) fn after_data(
+        &mut self,
+        (data, stat): (Vec<u8>, Stat),
+        session_id: i64,
+    ) -> DeletionStep {
         if self.proof.accepts(&stat, Some(&data), session_id) != Some(true) {
-            return Step::Spare;
+            return DeletionStep::Spare;
         }
         // If somebody writes to the node before a later attempt, they have taken it over.
         self.proof = Proof::Unchanged { czxid: stat.czxid, mzxid: stat.mzxid };
-        Step::Delete
+        DeletionStep::Delete
     }
 
     /// Handles the list of the session's ephemeral nodes whose paths begin with the node's path.
-    pub(crate) fn after_ephemerals(&self, paths: &[String]) -> Step {
+    pub(crate) fn after_ephemerals(&self, paths: &[String]) -> DeletionStep {
         delete_if(paths.iter().any(|own| **own == *self.path))
     }
 
     /// Handles the result of an `exists` of the parent. No child is newer than the parent's pzxid.
-    pub(crate) fn after_parent(&self, parent: Existence) -> Step {
+    pub(crate) fn after_parent(&self, parent: Existence) -> DeletionStep {
         let is_old = |pzxid| matches!(self.proof, Proof::NotNewerThan(zxid) if pzxid <= zxid);
         delete_if(parent.stat().is_some_and(|stat| is_old(stat.pzxid)))
     }
@@ -148,14 +152,14 @@ impl fmt::Debug for Proof {
     }
 }
 
-fn delete_if(is_own: bool) -> Step {
-    if is_own { Step::Delete } else { Step::Spare }
+fn delete_if(is_own: bool) -> DeletionStep {
+    if is_own { DeletionStep::Delete } else { DeletionStep::Spare }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::DeletionStep::{Delete, Done, ReadData, ReadEphemerals, ReadParent, Spare};
     use super::Existence::{Absent, Hidden, Present};
-    use super::Step::{Delete, Done, ReadData, ReadEphemerals, ReadParent, Spare};
     use super::*;
 
     const SESSION: i64 = 7;

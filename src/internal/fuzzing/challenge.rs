@@ -1,7 +1,7 @@
 //! Tests the SASL client with arbitrary tokens from a server.
 
 use crate::session::digest_md5::DigestMd5;
-use crate::session::sasl::{Mechanism, Step};
+use crate::session::sasl::{Mechanism, SaslStep};
 
 /// Answers up to three tokens of a server. Zero bytes separate the tokens in `data`.
 ///
@@ -15,9 +15,9 @@ pub fn challenge(data: &[u8], allow: &dyn Fn(usize)) {
         allow(4096 + 8 * token.len());
         let answer = client.answer(Ok(Some(token)));
         allow(usize::MAX);
-        assert!(!matches!(answer, Ok(Step::Done)), "nobody can guess the proof");
+        assert!(!matches!(answer, Ok(SaslStep::Done)), "nobody can guess the proof");
         match answer {
-            Ok(Step::Send(answer)) => {
+            Ok(SaslStep::Send(answer)) => {
                 assert_eq!(step, 0, "there is one challenge");
                 let answer = String::from_utf8_lossy(answer.expose()).into_owned();
                 assert!(answer.len() < 512 + 2 * token.len() && !answer.contains(PASSWORD));

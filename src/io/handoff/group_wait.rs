@@ -151,16 +151,16 @@ mod tests {
     #[test]
     fn no_caller_in_the_group_misses_a_wake_up() {
         let group = Arc::new(GroupWait::default());
-        let turn = Arc::new(AtomicUsize::new(0));
+        let released = Arc::new(AtomicUsize::new(0));
         let callers: Vec<_> = (0..8)
             .map(|_| {
                 let group = group.clone();
-                let turn = turn.clone();
+                let released = released.clone();
                 thread::spawn(move || {
                     for wanted in 1..=200 {
                         let from = Instant::now();
-                        while turn.load(Ordering::Acquire) < wanted {
-                            let done = || turn.load(Ordering::Acquire) >= wanted;
+                        while released.load(Ordering::Acquire) < wanted {
+                            let done = || released.load(Ordering::Acquire) >= wanted;
                             group.wait(Duration::from_secs(30), false, done);
                         }
                         assert!(from.elapsed() < Duration::from_secs(20), "a wake-up was missed");
@@ -169,7 +169,7 @@ mod tests {
             })
             .collect();
         for _ in 0..200 {
-            turn.fetch_add(1, Ordering::AcqRel);
+            released.fetch_add(1, Ordering::AcqRel);
             group.notify();
             thread::yield_now();
         }

@@ -143,12 +143,12 @@ impl InFlightLimit {
     fn acquire_if(&self, n: usize, bytes: usize, is_allowed: impl Fn(u64) -> bool) -> bool {
         // Compare and swap, because adding first and undoing it would exceed the limit for a
         // moment, and refuse another caller wrongly.
-        let step = |word| {
+        let update = |word| {
             let has_room = request_count(word).saturating_add(n) <= self.request_limit
                 && unsent_bytes(word) < self.byte_limit;
             if has_room && is_allowed(word) { Some(word + pack(n, bytes)) } else { None }
         };
-        self.packed_counts.try_update(Ordering::AcqRel, Ordering::Acquire, step).is_ok()
+        self.packed_counts.try_update(Ordering::AcqRel, Ordering::Acquire, update).is_ok()
     }
 }
 

@@ -117,7 +117,7 @@ impl Deliveries {
     /// Updates the in-flight limit, then wakes all threads that have received something.
     #[inline]
     pub(super) fn wake(&mut self) {
-        // In most turns this is called two or three times, but has something to do only once.
+        // In most iterations this is called two or three times, but has something to do only once.
         let done = std::mem::take(&mut self.released_count) + self.dropped_count;
         if done > 0
             || !self.readers_to_wake.is_empty()

@@ -1,5 +1,5 @@
-//! Drives an IO thread turn by turn: without a socket, without waiting, and with a clock that the
-//! test controls. Callers and callbacks get the same results as from a running client.
+//! Drives an IO thread one iteration at a time: without a socket, without waiting, and with a clock
+//! that the test controls. Callers and callbacks get the same results as from a running client.
 
 use crossbeam_channel::{never, unbounded};
 
@@ -111,7 +111,7 @@ impl Fixture {
         fixture
     }
 
-    fn turn(&mut self) {
+    fn iterate(&mut self) {
         self.io.take_commands(self.now);
         self.io.tick(self.now);
         self.io.apply_effects(self.now);
@@ -119,7 +119,7 @@ impl Fixture {
 
     fn pass(&mut self, time: Duration) {
         self.now += time;
-        self.turn();
+        self.iterate();
     }
 
     /// A server grants session `id`, or refuses it if that is 0.
@@ -272,12 +272,12 @@ fn permit_of_a_call_that_was_abandoned_before_it_was_sent_is_released() {
         let mut fixture = Fixture::new();
         let waiting: Vec<_> = (0..others).map(|_| fixture.submit(5)).collect();
         let late = fixture.submit(5);
-        fixture.turn();
+        fixture.iterate();
         fixture.give_up(&late);
         let late = fixture.add_auth();
-        fixture.turn();
+        fixture.iterate();
         fixture.give_up(&late);
-        fixture.turn();
+        fixture.iterate();
         fixture.connect(7, false);
         assert_eq!(fixture.shared.in_flight_limit.in_flight(), others, "only those that wait");
         assert_eq!(fixture.wrote().len(), 1 + others, "the handshake and their requests");
@@ -299,7 +299,7 @@ fn permit_of_a_request_is_free_when_its_reply_is_there() {
     });
     let submit = fixture.submit_of(token, 5, None);
     fixture.shared.command(Command::Submit(submit)).unwrap();
-    fixture.turn();
+    fixture.iterate();
     fixture.connect(7, false);
     fixture.reply(1, 0, &[]);
     assert_eq!(inside.try_recv(), Ok(0));
@@ -310,7 +310,7 @@ fn credentials_that_nobody_waits_for_make_room_for_the_next() {
     let mut fixture = Fixture::with(|setup| setup.max_in_flight = 2);
     for _ in 0..10 {
         let slot = fixture.add_auth();
-        fixture.turn();
+        fixture.iterate();
         fixture.give_up(&slot);
     }
 }
@@ -319,14 +319,14 @@ fn credentials_that_nobody_waits_for_make_room_for_the_next() {
 fn callback_of_a_watch_is_dropped_if_its_request_is_never_sent() {
     let mut fixture = Fixture::new();
     let slot = fixture.watch(1);
-    fixture.turn();
+    fixture.iterate();
     fixture.give_up(&slot);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.forgotten(), [1]);
 
     let mut fixture = Fixture::with(|setup| setup.when_disconnected = WhenDisconnected::Fail);
     let slot = fixture.watch(2);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!((fixture.forgotten(), failure(&slot)), (vec![2], Some(UNSENT)));
 }
 
@@ -334,7 +334,7 @@ fn callback_of_a_watch_is_dropped_if_its_request_is_never_sent() {
 fn watch_whose_caller_gave_up_is_removed_when_its_answer_comes() {
     let mut fixture = Fixture::connected();
     let slot = fixture.watch(1);
-    fixture.turn();
+    fixture.iterate();
     fixture.wrote();
     assert!(slot.abandon().unwrap(), "it was sent");
     fixture.reply(1, 0, &[]);
@@ -347,7 +347,7 @@ fn watch_whose_caller_gave_up_is_removed_when_its_answer_comes() {
 fn watch_gets_the_connection_states_and_then_only_its_end() {
     let mut fixture = Fixture::connected();
     let _slot = fixture.watch_by(1, Sink::Callback { wants_states: true });
-    fixture.turn();
+    fixture.iterate();
     fixture.reply(1, 0, &[]);
     fixture.lose();
     fixture.connect(7, false);
@@ -368,12 +368,12 @@ fn watch_gets_the_connection_states_and_then_only_its_end() {
 fn watch_count_falls_with_the_handle() {
     let mut fixture = Fixture::connected();
     let slot = fixture.watch(1);
-    fixture.turn();
+    fixture.iterate();
     fixture.reply(1, 0, &[]);
     assert!(slot.is_done());
     assert_eq!(fixture.shared.published.watch_count(), 1);
     fixture.shared.command(Command::Unwatch { path: "/a".into(), id: WatchId(1) }).unwrap();
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.shared.published.watch_count(), 0);
 }
 
@@ -384,7 +384,7 @@ fn calls_that_do_not_wait_for_a_connection_wait_for_a_full_socket() {
     let sent = fixture.submit(MAX_OUTPUT_BYTES);
     let queued = fixture.submit(5);
     let always_waiting = fixture.always_waiting();
-    fixture.turn();
+    fixture.iterate();
     assert!(!sent.is_done() && !queued.is_done(), "there is a connection");
     fixture.wrote();
     // The requests fail when the connection is lost. A recipe's request waits for the next
@@ -409,13 +409,13 @@ fn only_calls_that_wait_for_it_fail_once_each_server_has_failed() {
             }
             let always_waiting = fixture.always_waiting();
             let waiting = [fixture.submit(5), fixture.add_auth()];
-            fixture.turn();
+            fixture.iterate();
             if was_connected {
                 // No request has left the outgoing buffer.
                 fixture.lose();
             }
             fixture.io.on_all_hosts_failed(fixture.now);
-            fixture.turn();
+            fixture.iterate();
             assert_eq!(waiting.each_ref().map(Slot::is_done), [ends; 2], "{when:?}");
             assert!(!always_waiting.is_done(), "{when:?}");
         }
@@ -427,10 +427,10 @@ fn no_call_overtakes_those_that_wait_for_a_full_socket() {
     let mut fixture = Fixture::connected();
     let _large = fixture.submit(MAX_OUTPUT_BYTES);
     let first = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.wrote();
     let second = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.io.send_backlog(fixture.now);
     fixture.reply(1, 0, &[]);
     assert!(!first.is_done());
@@ -459,7 +459,7 @@ fn postponed_request_is_sent_at_its_time() {
     fixture.wrote();
     let _later = postpone(&fixture, ms(500));
     let _sooner = postpone(&fixture, ms(200));
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(200)), "the thread wakes for it");
     assert_eq!(fixture.shared.in_flight_limit.in_flight(), 0);
     assert!(fixture.wrote().is_empty());
@@ -476,7 +476,7 @@ fn postponed_request_is_sent_at_its_time() {
 fn postponed_request_is_sent_at_once_to_a_server_that_accepts_writes_and_before_the_end() {
     let mut fixture = Fixture::connected();
     let _postponed = postpone(&fixture, ms(500));
-    fixture.turn();
+    fixture.iterate();
     fixture.lose();
     fixture.connect(7, true);
     assert_eq!(fixture.wrote().len(), 1, "a read-only server would refuse it again");
@@ -485,9 +485,9 @@ fn postponed_request_is_sent_at_once_to_a_server_that_accepts_writes_and_before_
     assert_eq!(fixture.wrote()[1..], [OpCode::GetData.raw()]);
 
     let _postponed = postpone(&fixture, ms(500));
-    fixture.turn();
+    fixture.iterate();
     fixture.shared.command(fixture.close()).unwrap();
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
 }
 
@@ -507,7 +507,7 @@ fn callback_is_called_at_its_deadline_and_then_the_thread_sleeps() {
     };
     callback(&fixture, 1_000);
     callback(&fixture, 300);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.io.next_deadline(), Some(fixture.now + ms(300)));
     fixture.pass(ms(299));
     assert_eq!(ended(&fixture), 0);
@@ -527,7 +527,7 @@ fn session_is_certain_when_connected_is_reported_and_only_on_a_server_that_write
         fixture.connect(7, read_only);
         assert_eq!(result.try_recv(), Ok(Ok(())));
         assert_eq!(fixture.shared.published.lease().loss().is_some(), read_only);
-        fixture.turn();
+        fixture.iterate();
         assert_eq!(fixture.shared.published.lease().loss().is_some(), read_only);
     }
 }
@@ -568,7 +568,7 @@ fn events_reach_a_handle_and_nothing_else_does() {
     let slot = Slot::take();
     let submit = fixture.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));
     fixture.shared.command(Command::Submit(submit)).unwrap();
-    fixture.turn();
+    fixture.iterate();
     fixture.reply(1, 0, &[]);
     let mut body = Vec::new();
     let mut writer = Writer::new(&mut body);

@@ -145,11 +145,11 @@ const MAX_SKIPPED_YIELDS: u16 = 16 * 1024;
 mod tests {
     use super::*;
 
-    /// Returns how many of `turns` included a speculative read. Each turn ends in a sleep unless
-    /// the read finds bytes.
-    fn reads(yielding: &mut Yielding, turns: usize, finds_bytes: bool) -> usize {
+    /// Returns how many of `iterations` included a speculative read. Each iteration ends in a sleep
+    /// unless the read finds bytes.
+    fn reads(yielding: &mut Yielding, iterations: usize, finds_bytes: bool) -> usize {
         let mut taken = 0;
-        for _ in 0..turns {
+        for _ in 0..iterations {
             if yielding.is_read_due() {
                 taken += 1;
                 yielding.after_read(finds_bytes);
@@ -162,10 +162,10 @@ mod tests {
         taken
     }
 
-    /// Returns how many of `turns` included a yield, each of which would take `long`.
-    fn yields(yielding: &mut Yielding, turns: usize, long: Duration) -> usize {
+    /// Returns how many of `iterations` included a yield, each of which would take `long`.
+    fn yields(yielding: &mut Yielding, iterations: usize, long: Duration) -> usize {
         let mut taken = 0;
-        for _ in 0..turns {
+        for _ in 0..iterations {
             if yielding.may_yield() {
                 taken += 1;
                 yielding.yield_and_adapt(|| long, || 1);
@@ -183,10 +183,11 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_taken_while_they_pay_and_the_poll_has_its_turns() {
+    fn reads_are_taken_while_they_pay_and_the_poll_still_runs() {
         let mut yielding = Yielding::new();
         reads(&mut yielding, 1_000, false);
-        // After the next trial, every turn includes a read, except for the turns that poll.
+        // After the next trial, every iteration includes a read, except for the iterations that
+        // poll.
         assert!(reads(&mut yielding, 1_700, true) >= 1_500);
         let mut in_a_row = 0;
         while yielding.is_read_due() {
@@ -224,7 +225,7 @@ mod tests {
             yields_to_skip - 1,
             "nor does it yield after it has woken callers"
         );
-        // The other threads have ended. After the current backoff, each turn yields again.
+        // The other threads have ended. After the current backoff, each iteration yields again.
         yields(&mut yielding, 20_000, moment);
         assert_eq!(yields(&mut yielding, 1_000, moment), 1_000);
         assert_eq!(yields(&mut yielding, 1 + usize::from(MIN_SKIPPED_YIELDS), slice), 1);

@@ -4,12 +4,12 @@
 //! |---|---|
 //! | on which thread is a monitor called? | [`dispatch`] |
 //! | who reports for the client's own threads, and who reads the gauges? | [`thread`] |
-//! | when does a lock count as released or lost? | [`holding`]; the recipes' side: `client/hold_report.rs` |
+//! | when does a lock count as released or lost? | [`monitored_hold`]; the recipes' side: `client/hold_report.rs` |
 
 pub(crate) mod dispatch;
-pub(crate) mod holding;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
+pub(crate) mod monitored_hold;
 pub(crate) mod thread;
 #[cfg(feature = "tracing")]
 pub(crate) mod tracing;

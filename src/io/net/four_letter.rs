@@ -202,14 +202,14 @@ mod tests {
 
     #[test]
     fn endless_reply_times_out_at_the_deadline() {
-        let holds = server(|stream| {
+        let stalls = server(|stream| {
             stream.write_all(b"r").unwrap();
             let _ = stream.read_to_end(&mut Vec::new());
         });
         let deadline = Instant::now() + Duration::from_millis(200);
-        let error = query_any(&[holds], "isro", deadline, plain()).unwrap_err();
+        let error = query_any(&[stalls], "isro", deadline, plain()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        let error = query_any(&[holds], "isro", Instant::now(), plain()).unwrap_err();
+        let error = query_any(&[stalls], "isro", Instant::now(), plain()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 

@@ -29,7 +29,7 @@ use crate::io::handoff::wake_flag::WakeFlag;
 use crate::io::job_counters::JobCounters;
 use crate::io::logged_problems::LoggedProblems;
 use crate::io::monitor::dispatch::{Dispatcher, is_inside_monitor};
-use crate::io::monitor::holding::Holdings;
+use crate::io::monitor::monitored_hold::MonitoredHolds;
 use crate::io::registry::Registry;
 use crate::io::shard_counters::ShardCounters;
 use crate::io::shared::first_connection::FirstConnection;
@@ -72,7 +72,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Arc<Counters>,
     /// `None` if the user has set no monitor.
     pub(crate) monitor: Option<Dispatcher>,
-    pub(crate) holdings: Holdings,
+    pub(crate) monitored_holds: MonitoredHolds,
     pub(crate) jobs: JobCounters,
     pub(crate) shards: ShardCounters,
     pub(crate) group: GroupWait,
@@ -123,7 +123,7 @@ impl Shared {
             label: Arc::default(),
             counters: Arc::default(),
             monitor: None,
-            holdings: Holdings::default(),
+            monitored_holds: MonitoredHolds::default(),
             jobs: JobCounters::default(),
             shards: ShardCounters::default(),
             group: GroupWait::default(),

@@ -147,7 +147,7 @@ impl NodeStore {
             // `rest` begins after the previous path. If this path is only a few nodes further, step
             // forward instead of searching.
             let is_near = last < path
-                && (0..MAX_LINEAR_STEPS).any(|_| rest.next_if(|node| node.key() < key).is_none());
+                && (0..MAX_LINEAR_SCAN).any(|_| rest.next_if(|node| node.key() < key).is_none());
             if !is_near {
                 let from = (Bound::Included(key), Bound::Unbounded);
                 rest = self.0.range::<[u8], _>(from).peekable();
@@ -230,7 +230,7 @@ impl NodeStore {
                 // After a few descendants of one child, skip its remaining descendants with one
                 // search.
                 descendants_in_a_row += 1;
-                if descendants_in_a_row == MAX_LINEAR_STEPS {
+                if descendants_in_a_row == MAX_LINEAR_SCAN {
                     nodes = self.nodes_after(&key_after_descendants(
                         &prefix,
                         &String::from_utf8_lossy(name),
@@ -263,7 +263,7 @@ fn key_after_descendants(prefix: &str, name: &str) -> String {
 const LEN_PREFIX_BYTES: usize = 4;
 
 /// How many nodes a lookup steps over one by one, before it searches the set instead.
-const MAX_LINEAR_STEPS: usize = 8;
+const MAX_LINEAR_SCAN: usize = 8;
 
 /// Data of up to this many bytes is packed, and each reader gets a copy. Larger data is shared.
 const MAX_PACKED_DATA_LEN: usize = 1024;

@@ -32,7 +32,7 @@ use crate::recipes::common::protected_node::{NodeOptions, ProtectedNode};
 use crate::recipes::common::target::Target;
 use crate::recipes::lock::guard::Hold;
 use crate::recipes::lock::hand_over::{PendingSibling, SiblingWait};
-use crate::recipes::lock::look_ahead::{WaitOutcome, Waiter, list_contenders};
+use crate::recipes::lock::look_ahead::{PredecessorWait, WaitingContender, list_contenders};
 use crate::recipes::lock::renewal::ExhaustedParent;
 use crate::recipes::lock::revocation::REVOKE;
 use crate::recipes::lock::role::ContenderRole;
@@ -194,7 +194,7 @@ impl LockQueue {
             if !earlier.is_empty() && !children.as_ref().is_some_and(is_first) {
                 earlier.iter().for_each(|hold| _ = hold.held_node().watch());
             }
-            if self.wait_for_turn(&mut hold, children, call)? {
+            if self.wait_until_unblocked(&mut hold, children, call)? {
                 return Ok(hold);
             }
         }
@@ -234,7 +234,7 @@ impl LockQueue {
 
     /// Waits until the node of `hold` is first in line. `children` is a listing of the contenders,
     /// if the caller has one. Returns false if the node is gone, and the caller needs a new node.
-    pub(crate) fn wait_for_turn(
+    pub(crate) fn wait_until_unblocked(
         &self,
         hold: &mut Hold,
         children: Option<ChildNames>,
@@ -359,11 +359,16 @@ impl LockQueue {
                 SiblingWait::MustWatch => {}
             }
         }
-        let waiter = Waiter { target: &self.target, rivals: self.role.rivals(), hold, predecessor };
+        let waiter = WaitingContender {
+            target: &self.target,
+            rivals: self.role.rivals(),
+            hold,
+            predecessor,
+        };
         Ok(match waiter.wait(look_ahead, call)? {
-            WaitOutcome::HandedOver => AcquireStep::Claim,
-            WaitOutcome::Listed(children) => AcquireStep::Decide(children),
-            WaitOutcome::MustList => AcquireStep::List,
+            PredecessorWait::HandedOver => AcquireStep::Claim,
+            PredecessorWait::Listed(children) => AcquireStep::Decide(children),
+            PredecessorWait::MustList => AcquireStep::List,
         })
     }
 

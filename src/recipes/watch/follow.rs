@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use crate::client::Client;
 use crate::client::op;
-use crate::client::read_chain::{Consumer, Finished, ReadChain, Step};
+use crate::client::read_chain::{ChainStep, Consumer, Finished, ReadChain};
 use crate::client::rules::reread::{Reread, RereadReason, must_confirm_absence};
 use crate::client::watch::Watch;
 use crate::error::{Error, Result};
@@ -49,7 +49,7 @@ pub(crate) trait Source: Clone + Default + Send + Sync + 'static {
     }
 }
 
-pub(crate) type ReadStep<S> = Step<TryRecv<<S as Source>::State>>;
+pub(crate) type ReadStep<S> = ChainStep<TryRecv<<S as Source>::State>>;
 
 /// A read in progress. It finds [`TryRecv::Unchanged`] if it has only compared the stat.
 pub(crate) type NodeRead<S> = ReadChain<TryRecv<<S as Source>::State>>;
@@ -76,14 +76,20 @@ impl Node {
             return Err(error);
         } else if self.confirms_absence && must_confirm_absence(false, self.client.state()) {
             let read = S::read(Self { confirms_absence: false, ..self });
-            return Ok(Step::AfterSync(Box::new(read)));
+            return Ok(ChainStep::AfterSync(Box::new(read)));
         } else if self.is_required {
             return Err(error);
         }
         let exists = op::Exists::new(self.path.to_string());
-        Ok(Step::watch(
+        Ok(ChainStep::watch(
             |watcher| exists.watcher(watcher),
-            |found| Ok(if found?.is_some() { Step::Again } else { Step::Done(TryRecv::Absent) }),
+            |found| {
+                Ok(if found?.is_some() {
+                    ChainStep::Again
+                } else {
+                    ChainStep::Done(TryRecv::Absent)
+                })
+            },
         ))
     }
 }
@@ -126,8 +132,8 @@ impl<S: Source> LastRead<S> {
                 return read;
             }
             let (binding, last) = (node.client.scope().binding(), last.clone());
-            Step::read(op::Exists::new(node.path.to_string()), move |found| match found {
-                Ok(found) if last.matches(found) => Ok(Step::Done(TryRecv::Unchanged)),
+            ChainStep::read(op::Exists::new(node.path.to_string()), move |found| match found {
+                Ok(found) if last.matches(found) => Ok(ChainStep::Done(TryRecv::Unchanged)),
                 Err(error) if binding.is_retryable(&error) => Err(error),
                 // Newer servers refuse `exists` for a node that may not be read.
                 _ => Ok(read),

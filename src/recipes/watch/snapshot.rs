@@ -1,7 +1,7 @@
 //! What a watch reads of a node, and how it recognises a state that it has delivered before.
 
 use crate::client::op;
-use crate::client::read_chain::Step;
+use crate::client::read_chain::ChainStep;
 use crate::proto::stat::Stat;
 use crate::recipes::watch::follow::{Node, ReadStep, Source};
 use crate::recipes::watch::try_recv::TryRecv;
@@ -75,10 +75,10 @@ impl Source for Data {
 
     fn read(node: Node) -> ReadStep<Self> {
         let read = op::GetData::new(node.path.to_string());
-        Step::watch(
+        ChainStep::watch(
             |watcher| read.watcher(watcher),
             |reply| match reply {
-                Ok((data, stat)) => Ok(Step::Done(TryRecv::Present(NodeData { data, stat }))),
+                Ok((data, stat)) => Ok(ChainStep::Done(TryRecv::Present(NodeData { data, stat }))),
                 Err(error) => node.after_error::<Self>(error),
             },
         )
@@ -106,12 +106,15 @@ impl Source for Children {
 
     fn read(node: Node) -> ReadStep<Self> {
         let read = op::GetChildrenWithStat::new(node.path.to_string());
-        Step::watch(
+        ChainStep::watch(
             |watcher| read.watcher(watcher),
             |reply| match reply {
                 Ok((mut names, stat)) => {
                     names.sort();
-                    Ok(Step::Done(TryRecv::Present(NodeChildren { names: names.into(), stat })))
+                    Ok(ChainStep::Done(TryRecv::Present(NodeChildren {
+                        names: names.into(),
+                        stat,
+                    })))
                 }
                 Err(error) => node.after_error::<Self>(error),
             },

@@ -11,7 +11,7 @@ use super::library::scripted::{self, NEXT_RESULT, ScriptedResult, UNRELEASED};
 use super::library::{Context, NameKind};
 use crate::error::ConnectFailure;
 use crate::proto::code::Code;
-use crate::session::sasl::{Mechanism, Step};
+use crate::session::sasl::{Mechanism, SaslStep};
 
 /// An exchange whose ticket has been sent.
 fn started() -> GssApi {
@@ -33,8 +33,8 @@ fn started() -> GssApi {
 /// Returns the client's next token, `None` at the end, or the words of its refusal.
 fn reply(exchange: &mut GssApi, token: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
     match exchange.answer(Ok(token)) {
-        Ok(Step::Send(token)) => Ok(Some(token.expose().to_vec())),
-        Ok(Step::Done) => Ok(None),
+        Ok(SaslStep::Send(token)) => Ok(Some(token.expose().to_vec())),
+        Ok(SaslStep::Done) => Ok(None),
         Err(reason) => Err(reason.why),
     }
 }

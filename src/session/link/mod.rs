@@ -165,8 +165,8 @@ pub(crate) struct Link<T, W> {
     /// The xid and the watch change of each request in flight that has such a change, oldest first.
     /// Most requests have none.
     changes: VecDeque<(i32, Box<Change<W>>)>,
-    /// The times at which the requests in flight were sent, oldest first, with one entry per turn
-    /// of the IO loop.
+    /// The times at which the requests in flight were sent, oldest first, with one entry per
+    /// iteration of the IO loop.
     send_groups: VecDeque<SendGroup>,
     /// The replies received so far for the first batch in the queue.
     batch_replies: BatchReplies,
@@ -280,7 +280,7 @@ impl<T, W> Link<T, W> {
         let overtaking = self.out.overtaking_count();
         let frames = self.in_flight.len().saturating_sub(self.joined_read_count + overtaking);
         let follows_read = || self.plain_read_count > self.out.open_frame_reads() + overtaking;
-        self.out.pending(self.merge_policy.should_hold(frames) && follows_read())
+        self.out.pending(self.merge_policy.should_delay(frames) && follows_read())
     }
 
     pub(crate) fn wrote(&mut self, n: usize) {

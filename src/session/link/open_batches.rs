@@ -225,12 +225,12 @@ impl<T, W> Link<T, W> {
     /// Whether a new request should wait until some of the reads in flight are answered.
     #[inline]
     pub(crate) fn must_wait(&self, request: &Request<T, W>, is_holder: bool) -> bool {
-        let has_its_turn = if self.may_join_batches(request) {
+        let may_be_sent = if self.may_join_batches(request) {
             self.open_batches.len() < MAX_OPEN_BATCHES
         } else {
             self.open_batches.is_empty() && !self.is_window_full(is_holder)
         };
-        !has_its_turn || self.merge_policy.is_saturated()
+        !may_be_sent || self.merge_policy.is_saturated()
     }
 }
 

@@ -42,7 +42,7 @@ use crate::secret::Secret;
 use crate::session::effect::{Disconnect, Effect};
 use crate::session::link::{Link, LinkPhase, Owner, ProbeState, Sent};
 use crate::session::outcome::{Outcome, Reply};
-use crate::session::sasl::{self, Mechanism, Step};
+use crate::session::sasl::{self, Mechanism, SaslStep};
 use crate::session::state::SessionState;
 use crate::session::timing::Timing;
 
@@ -226,8 +226,8 @@ impl<T, W: Clone> Machine<T, W> {
             code => Err(code),
         };
         match mechanism.answer(reply) {
-            Ok(Step::Send(token)) => send_token(link, &token, now),
-            Ok(Step::Done) => {
+            Ok(SaslStep::Send(token)) => send_token(link, &token, now),
+            Ok(SaslStep::Done) => {
                 link.sasl = None;
                 link.is_logged_in = true;
                 self.on_server_trusted(now, effects);

@@ -100,7 +100,7 @@ impl KnownSizes {
 
     #[inline]
     fn expire(&mut self, now: Instant) {
-        // The reads and replies of one turn have the same time.
+        // The reads and replies of one iteration have the same time.
         if now == self.replied_at {
             return;
         }

@@ -196,9 +196,9 @@ struct DialRound {
     addresses: VecDeque<(Host, SocketAddr)>,
     /// No host gets its turn before this time. Until then, only the entries of `addresses` are
     /// tried.
-    turns_begin_at: Instant,
+    hosts_begin_at: Instant,
     /// The number of hosts that have not had their turn.
-    turns_left: usize,
+    hosts_left: usize,
     /// Addresses that were being tried when another server accepted the connection. They are tried
     /// again after all hosts have had their turns.
     overtaken_addresses: VecDeque<(Host, SocketAddr)>,
@@ -508,7 +508,7 @@ impl Search {
                     } else {
                         self.round.addresses.push_back((host, address));
                     }
-                    self.round.turns_begin_at =
+                    self.round.hosts_begin_at =
                         self.round.begins_at + FAILOVER_JITTER.mul_f64(self.rng.f64());
                 }
                 self.round

@@ -8,9 +8,9 @@ fn only_kept_credentials_are_sent_after_their_call_has_failed() {
         for is_kept in [false, true] {
             let mut fixture = Fixture::with(|setup| setup.when_disconnected = when);
             let call = fixture.auth(is_kept);
-            fixture.turn();
+            fixture.iterate();
             fixture.io.on_all_hosts_failed(fixture.now);
-            fixture.turn();
+            fixture.iterate();
             assert_eq!(failure(&call), Some(UNSENT), "{when:?}");
             fixture.connect(7, false);
             assert_eq!(sent_credentials(&mut fixture), usize::from(is_kept), "{when:?}");
@@ -23,7 +23,7 @@ fn kept_credentials_are_sent_once_and_acknowledged() {
     for is_connected in [false, true] {
         let mut fixture = if is_connected { Fixture::connected() } else { Fixture::new() };
         let call = fixture.auth(true);
-        fixture.turn();
+        fixture.iterate();
         if !is_connected {
             fixture.connect(7, false);
         }

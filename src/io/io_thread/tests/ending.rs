@@ -8,10 +8,10 @@ fn whatever_waits_when_the_client_ends_is_told_why() {
     for refused in [true, false] {
         let mut fixture = Fixture::connected();
         let mut waiting = vec![postpone(&fixture, ms(500))];
-        fixture.turn();
+        fixture.iterate();
         fixture.lose();
         waiting.extend([fixture.submit(5), fixture.add_auth()]);
-        fixture.turn();
+        fixture.iterate();
         let end = if refused {
             fixture.connect(7, false);
             fixture.reply(XID_AUTH, -115, &[]);
@@ -37,7 +37,7 @@ fn client_that_never_got_the_session_it_was_to_continue_leaves_it_alone() {
     let mut fixture =
         Fixture::with(|setup| setup.session_to_attach = Some(Handover::new(7, [9; 16])));
     fixture.shared.command(fixture.close()).unwrap();
-    fixture.turn();
+    fixture.iterate();
     assert!(fixture.io.has_ended, "before a server accepts the session, and is asked to end it");
 }
 
@@ -58,7 +58,7 @@ fn nothing_behind_a_detach_reaches_the_session() {
     // Other threads do not know yet that the client has ended.
     let late = fixture.submit(5);
     fixture.shared.command(fixture.close()).unwrap();
-    fixture.turn();
+    fixture.iterate();
     assert!(
         fixture.io.has_ended && fixture.wrote().is_empty(),
         "somebody else has the session now"
@@ -84,7 +84,7 @@ fn second_close_changes_nothing() {
     assert_eq!(fixture.wrote(), [OpCode::CloseSession.raw()]);
     // Calls made from now on fail at once, though the server has not replied.
     let late = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(failure(&late), Some(Failure::Closed { sent: false }));
     assert!(fixture.io.closing.as_ref().unwrap().is_close_requested);
     fixture.pass(TIMEOUT - ms(21));
@@ -97,7 +97,7 @@ fn second_close_changes_nothing() {
 fn client_ends_with_the_confirmation_though_the_server_does_not_hang_up() {
     let mut fixture = Fixture::connected();
     fixture.shared.command(fixture.close()).unwrap();
-    fixture.turn();
+    fixture.iterate();
     fixture.wrote();
     assert!(!fixture.io.has_ended);
     fixture.reply(1, 0, &[]);
@@ -110,10 +110,10 @@ fn close_comes_after_the_requests_that_wait_for_a_full_socket() {
     fixture.wrote();
     let _slots = [fixture.submit(MAX_OUTPUT_BYTES), fixture.submit(5)];
     fixture.shared.command(fixture.close()).unwrap();
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.wrote(), [OpCode::GetData.raw()]);
     fixture.io.send_backlog(fixture.now);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(fixture.wrote(), [OpCode::GetData.raw(), OpCode::CloseSession.raw()]);
 }
 

@@ -25,7 +25,7 @@ fn lease_that_a_caller_found_lost_is_replaced() {
     let lease = fixture.shared.published.lease();
     assert_eq!(lease.wait(Instant::now()), None);
     lease.lose(Loss::Silence);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!(Arc::strong_count(&lease), 1, "the IO thread has ended it");
     assert_eq!(fixture.shared.published.lease().loss(), None);
 }
@@ -36,7 +36,7 @@ fn bytes_of_a_large_request_stop_counting_before_its_reply() {
     fixture.connect(7, false);
     let _large = fixture.submit(2 * MIN_REPORTED_BYTES);
     assert!(!fixture.shared.in_flight_limit.try_acquire(1, 5));
-    fixture.turn();
+    fixture.iterate();
     assert!(fixture.shared.in_flight_limit.try_acquire(1, 5));
 }
 

@@ -10,7 +10,7 @@ fn reading_twice() -> (Fixture, Arc<SharedWatcher>, [Slot; 2]) {
     fixture.connect(7, false);
     let watcher = SharedWatcher::new(|_, _| ());
     let reads = [1, 2].map(|id| fixture.watch_by(id, Sink::Shared(watcher.clone())));
-    fixture.turn();
+    fixture.iterate();
     fixture.wrote();
     (fixture, watcher, reads)
 }

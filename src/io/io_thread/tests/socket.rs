@@ -73,7 +73,7 @@ fn password_of_the_session_does_not_stay_in_the_read_buffer() {
 fn reply_that_the_poll_has_not_reported_is_read_before_the_connection_is_closed() {
     let (mut fixture, mut server) = connected();
     let answered = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.io.write(fixture.now);
     // Length, xid, zxid and code.
     server.write_all([16, 1, 0, 5, 0].map(i32::to_be_bytes).as_flattened()).unwrap();
@@ -82,7 +82,7 @@ fn reply_that_the_poll_has_not_reported_is_read_before_the_connection_is_closed(
     }
     socket(&fixture).shutdown(Shutdown::Write).unwrap();
     let unsent = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.io.write(fixture.now);
     assert!(fixture.io.connection.is_none());
     assert!(matches!(answered.try_take(), Some(Outcome::Reply(_))));
@@ -93,7 +93,7 @@ fn reply_that_the_poll_has_not_reported_is_read_before_the_connection_is_closed(
 fn socket_that_accepts_nothing_is_kept_and_left_alone() {
     let (mut fixture, _server) = connected();
     let _large = fixture.submit(16 << 20);
-    fixture.turn();
+    fixture.iterate();
     for _ in 0..20 {
         fixture.io.write(fixture.now);
         assert!(!std::mem::replace(&mut fixture.io.connection.as_mut().unwrap().writable, true));
@@ -108,7 +108,7 @@ fn server_is_left_at_once_or_after_a_second_without_the_replies() {
 
     let (mut fixture, _server) = connected();
     let slot = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.io.write(fixture.now);
     fixture.io.leave("a test", fixture.now);
     fixture.pass(ms(999));
@@ -131,7 +131,7 @@ fn preparing(listener: &TcpListener) -> (Fixture, Command) {
         setup.security.tls = Some(Arc::new(Source::new(tls).unwrap()));
     });
     fixture.io.dialer.search.begin(fixture.now);
-    fixture.turn();
+    fixture.iterate();
     let prepared = fixture.io.queue.recv_timeout(ms(60_000)).unwrap();
     (fixture, prepared)
 }
@@ -185,7 +185,7 @@ fn request_that_tls_took_before_an_error_is_not_sent_again() {
     stream.socket().shutdown(Shutdown::Write).unwrap();
     fixture.io.connection.as_mut().unwrap().transport = Transport::Tls(Box::new(stream));
     let slot = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.io.write(fixture.now);
     assert_eq!(failure(&slot), Some(Failure::ConnectionLoss { sent: true }));
 }

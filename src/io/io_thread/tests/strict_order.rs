@@ -16,7 +16,7 @@ fn connected() -> (Fixture, TcpStream) {
 
 fn send(fixture: &mut Fixture) -> Slot {
     let slot = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     fixture.wrote();
     slot
 }
@@ -32,12 +32,12 @@ fn lost_connection_fails_every_open_call_and_no_later_one() {
     let sent = send(&mut fixture);
     let in_buffer = fixture.submit(MAX_OUTPUT_BYTES);
     let in_backlog = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     let in_queue = fixture.submit(5);
     let of_recipe = fixture.always_waiting();
     cut(&mut fixture);
     let later = fixture.submit(5);
-    fixture.turn();
+    fixture.iterate();
     assert_eq!([&login, &sent].map(failure), [Some(SENT); 2]);
     assert_eq!([&in_buffer, &in_backlog, &in_queue].map(failure), [Some(UNSENT); 3]);
     assert!(!of_recipe.is_done() && !later.is_done());
@@ -80,7 +80,7 @@ fn stall_timeout_starts_anew_with_each_reply() {
     for xid in [XID_AUTH, 1, 2] {
         fixture.pass(STALL - ms(1));
         fixture.reply(xid, 0, &[]);
-        fixture.turn();
+        fixture.iterate();
     }
     let unsent = fixture.submit(5);
     fixture.pass(STALL - ms(1));

@@ -68,7 +68,7 @@ pub(super) fn lock_unless_full(
             call.set_awaited(Some("other callers to take their leases"));
         }
         let until = call.deadline().min(Deadline::after(patience));
-        match queue.wait_for_turn(&mut hold, children, &call.until(until)) {
+        match queue.wait_until_unblocked(&mut hold, children, &call.until(until)) {
             Ok(true) => return Ok(Some(hold)),
             Ok(false) => last_holder = None,
             Err(

@@ -110,9 +110,9 @@ impl<'a> Line<'a> {
 /// Hashes `ITEM/NAME` with the 64-bit FNV-1a, and applies the first two steps of MurmurHash3's
 /// finalizer, so that similar names get unrelated hashes.
 fn hash(item: &str, name: &str) -> u64 {
-    let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     let bytes = item.bytes().chain(*b"/").chain(name.bytes());
-    let hash = bytes.fold(0xcbf2_9ce4_8422_2325, step);
+    let hash = bytes.fold(0xcbf2_9ce4_8422_2325, mix);
     let mix = |hash: u64, factor| (hash ^ (hash >> 33)).wrapping_mul(factor);
     mix(mix(hash, 0xff51_afd7_ed55_8ccd), 0xc4ce_b9fe_1a85_ec53)
 }

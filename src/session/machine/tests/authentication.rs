@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::error::{ConnectError, ConnectFailure};
-use crate::session::sasl::{Mechanism, Step};
+use crate::session::sasl::{Mechanism, SaslStep};
 use crate::session::state::SessionState::*;
 
 /// A mechanism that sends `one`, then `two`, and is complete after the second reply.
@@ -16,11 +16,11 @@ impl Mechanism for TwoSteps {
         "one".into()
     }
 
-    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<Step, ConnectError> {
+    fn answer(&mut self, reply: Result<Option<&[u8]>, Code>) -> Result<SaslStep, ConnectError> {
         self.replies += 1;
         match reply {
-            Ok(Some(b"go on")) if self.replies == 1 => Ok(Step::Send("two".into())),
-            Ok(Some(b"done")) if self.replies == 2 => Ok(Step::Done),
+            Ok(Some(b"go on")) if self.replies == 1 => Ok(SaslStep::Send("two".into())),
+            Ok(Some(b"done")) if self.replies == 2 => Ok(SaslStep::Done),
             other => Err(ConnectError::new(ConnectFailure::Credentials, format!("{other:?}"))),
         }
     }

@@ -45,15 +45,15 @@ impl Subject {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) struct Holding {
+pub(crate) struct MonitoredHold {
     pub(crate) subject: Subject,
     pub(crate) lease: Arc<SessionLease>,
     acquired_at: Instant,
     has_ended: AtomicBool,
 }
 
-impl Holding {
-    /// Marks the holding as ended, and returns its duration. Returns `None` if it had already
+impl MonitoredHold {
+    /// Marks the hold as ended, and returns its duration. Returns `None` if it had already
     /// ended, so that only one caller reports the end.
     pub(crate) fn end(&self) -> Option<Duration> {
         if self.has_ended.swap(true, Ordering::AcqRel) {
@@ -73,26 +73,26 @@ impl Holding {
     }
 }
 
-/// The holdings that end with the current lease.
+/// The holds that end with the current lease.
 #[derive(Debug, Default)]
-pub(crate) struct Holdings(Mutex<Vec<Weak<Holding>>>);
+pub(crate) struct MonitoredHolds(Mutex<Vec<Weak<MonitoredHold>>>);
 
-impl Holdings {
-    pub(crate) fn begin(&self, subject: Subject, lease: Arc<SessionLease>) -> Arc<Holding> {
+impl MonitoredHolds {
+    pub(crate) fn begin(&self, subject: Subject, lease: Arc<SessionLease>) -> Arc<MonitoredHold> {
         let acquired_at = Instant::now();
         let has_ended = AtomicBool::new(false);
-        let holding = Arc::new(Holding { subject, lease, acquired_at, has_ended });
-        push_weak(&mut self.0.lock(), Arc::downgrade(&holding));
-        // The lease may have ended before the holding was in the list.
-        if let Some(loss) = holding.lease.loss() {
-            holding.lose(loss);
+        let hold = Arc::new(MonitoredHold { subject, lease, acquired_at, has_ended });
+        push_weak(&mut self.0.lock(), Arc::downgrade(&hold));
+        // The lease may have ended before the hold was in the list.
+        if let Some(loss) = hold.lease.loss() {
+            hold.lose(loss);
         }
-        holding
+        hold
     }
 
     /// Called by the IO thread after it has ended the lease, and before it begins the next lease.
     pub(crate) fn lose_all(&self, loss: Loss) {
         let list = std::mem::take(&mut *self.0.lock());
-        list.iter().filter_map(Weak::upgrade).for_each(|holding| holding.lose(loss));
+        list.iter().filter_map(Weak::upgrade).for_each(|hold| hold.lose(loss));
     }
 }
