@@ -42,7 +42,7 @@ impl Problem {
     };
     pub(crate) const NO_UPDATES: Self = Self {
         summary: "the copy gets no updates",
-        cure: "Check the login, the ACL and the node's size",
+        cure: "Check the credentials, the ACL and the node's size",
     };
     pub(crate) const SKIPPED_RECORDS: Self = Self {
         summary: "discovery skips records",

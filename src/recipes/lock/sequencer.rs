@@ -181,9 +181,9 @@ impl FromStr for Sequencer {
         let (digits, path) = text.split_at(text.find('/').unwrap_or(text.len()));
         let number = |digits: &str| {
             if !digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) {
-                return Err(invalid("no fence in hexadecimal digits"));
+                return Err(invalid("no fencing token in hexadecimal digits"));
             }
-            i64::from_str_radix(digits, 16).map_err(|_| invalid("no fence"))
+            i64::from_str_radix(digits, 16).map_err(|_| invalid("no fencing token"))
         };
         let (fence, czxid) = digits.split_once('-').unwrap_or((digits, digits));
         let fence = number(fence)?;

@@ -230,7 +230,7 @@ impl Ensemble {
 
 const NO_QUOTAS_MESSAGE: &str =
     "quotas are not implemented: they are stored, but nothing is counted";
-const NO_RECONFIG_MESSAGE: &str = "reconfiguration is not implemented, and is refused as disabled";
+const NO_RECONFIG_MESSAGE: &str = "reconfiguration is not implemented, and is rejected as disabled";
 
 fn sets_quota(change: &Change) -> bool {
     matches!(change, Change::Create { path, .. }
