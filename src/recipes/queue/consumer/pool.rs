@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::client::cancellation::take_seen_stop;
+use crate::client::seen_stop::take_seen_stop;
 use crate::error::{Applied, Error, RecipeError};
 use crate::io::job_counters::JobOutcome;
 use crate::io::monitor::JobEvent;
