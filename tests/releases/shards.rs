@@ -40,7 +40,8 @@ fn assert_assignment(members: &[(&str, usize)], owners: &str) {
         let shares = Vec::from_iter(members.iter().map(ShardMember::items));
         let owner = |item: usize| shares.iter().position(|share| share.contains(&item.to_string()));
         String::from_iter(
-            (0..owners.len()).map(|item| owner(item).map_or("-".into(), |it| it.to_string())),
+            (0..owners.len())
+                .map(|item| owner(item).map_or_else(|| "-".into(), |it| it.to_string())),
         )
     };
     assert!(server.wait_until(LONG, || found() == owners).is_ok(), "{}", found());

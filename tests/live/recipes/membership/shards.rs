@@ -48,7 +48,8 @@ fn join_and_leave_stop_only_the_items_that_move() -> Result<()> {
     assert!(ledger.handoffs().iter().all(|(old, _)| old.loss.is_none()));
     assert_eq!([ann.items().len(), eve.items().len()], [7, 9]);
 
-    ann.close().and(eve.close())?;
+    ann.close()?;
+    eve.close()?;
     assert_eq!(ledger.working(), BTreeMap::new());
     Ok(())
 }
