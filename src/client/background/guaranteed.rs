@@ -1,7 +1,7 @@
 //! A delete that is repeated until a server replies, and that spares a newer node of the same name.
 //!
-//! Each delete but the first follows a read, which must [show](crate::client::rules::deletion) a node that
-//! already existed when the call began.
+//! Each delete but the first follows a read, which must [show](crate::client::rules::deletion) a
+//! node that already existed when the call began.
 
 use std::sync::Arc;
 use std::time::Duration;

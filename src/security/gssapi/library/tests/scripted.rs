@@ -48,7 +48,8 @@ pub(crate) fn api() -> &'static Api {
     })
 }
 
-// SAFETY, for all of these: `library/mod.rs` passes valid pointers, as the real library requires too.
+// SAFETY, for all of these: `library` passes valid pointers, as the real library requires
+// too.
 
 unsafe fn hand_out(handle: *mut GssHandle) -> Status {
     UNRELEASED.set(UNRELEASED.get() + 1);
