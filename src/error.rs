@@ -14,6 +14,7 @@ use crate::proto::code::Code;
 mod advice;
 mod attachment;
 mod connect;
+mod front_end;
 mod recipe;
 
 pub(crate) use advice::{AdvisedOp, Unfinished};
@@ -22,6 +23,8 @@ pub(crate) use connect::{
     ConnectError, describe_failed_hosts, describe_other_protocol, describe_refused_scheme,
 };
 pub use connect::{ConnectFailure, FailedHost};
+pub use front_end::Phrase;
+use front_end::RejectedBy;
 pub use recipe::RecipeError;
 
 /// The result type of every call in this crate.
@@ -51,6 +54,7 @@ pub struct At {
     may_be_applied: bool,
     /// Whether the call was refused because its lock, lease or item is no longer held.
     is_hold_lost: bool,
+    rejected_by: Option<RejectedBy>,
     unfinished: Option<Unfinished>,
     attachment: Attachment,
 }
@@ -67,6 +71,7 @@ impl At {
             cause: None,
             may_be_applied: false,
             is_hold_lost: false,
+            rejected_by: None,
             unfinished: None,
             attachment: Attachment::default(),
         })
@@ -564,6 +569,7 @@ impl Error {
         if let Some(at) = self.at_mut() {
             new.may_be_applied |= at.may_be_applied;
             new.code = at.code;
+            new.rejected_by = at.rejected_by;
             new.identities = at.identities.take();
             new.cause = at.cause.take();
             *at = new;

@@ -7,7 +7,7 @@
 //! Source: ZooKeeper 3.6 to 3.9: `BinaryInputArchive.checkLength`, `PrepRequestProcessor.fixupACL`,
 //! and the module `txn` of `zookeeper.jute`.
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Phrase, Result};
 use crate::proto::acl::Acl;
 
 /// Returns the length of the longest record that a server with this `jute.maxbuffer` reads.
@@ -28,10 +28,11 @@ pub(crate) fn check_len(len: usize, max_len: usize) -> Result<()> {
     let why = format!(
         "nothing was sent: the servers replace each `creator_all` (`auth::`) by this client's \
          identities, which would give a record of {len} bytes in their log. They cannot restart \
-         after a record of more than {max_len} bytes, so create fewer nodes in one call. Raise the \
-         client's `max_request` only together with the servers' jute.maxbuffer"
+         after a record of more than {max_len} bytes, so create fewer nodes in one call. Raise {} \
+         only together with the servers' jute.maxbuffer",
+        Phrase::MaxRequest
     );
-    Err(Error::invalid("commit", "", why))
+    Err(Error::invalid("commit", "", why).caused_by_max_request())
 }
 
 /// Returns by how many bytes `acl` grows in the record. The entries that replace one `auth` entry

@@ -42,7 +42,7 @@ pub(crate) fn failure_to_error(failure: Failure, at: Box<At>, shared: &Shared) -
         Failure::Closed { sent } => Error::Closed { sent, at },
         Failure::TooLarge { len, limit } => Error::TooLarge { len, limit, at },
         Failure::Refused(code) => Error::Refused { code, at },
-        Failure::TooManyEphemerals => Error::Invalid { why: TOO_MANY_EPHEMERALS.into(), at },
+        Failure::TooManyEphemerals => Error::too_many_ephemerals(at),
     };
     add_outage_cause(error, shared)
 }
@@ -58,8 +58,3 @@ pub(super) fn add_outage_cause(error: Error, shared: &Shared) -> Error {
     }
     error.with_cause(shared.published.outage().unwrap_or_else(|| "not connected".into()))
 }
-
-const TOO_MANY_EPHEMERALS: &str = "nothing was sent: this session has too many ephemeral nodes. The \
-    servers cannot start again if a session ends with paths of more than twice their \
-    jute.maxbuffer, so spread the nodes over several clients. Raise the client's `max_request` only \
-    together with the servers' jute.maxbuffer";

@@ -6,7 +6,7 @@ use super::sealed::{Answer, Encode, ReplyError};
 use super::{Data, Encoded, Operation};
 use crate::client::request_options::RequestOptions;
 use crate::client::system_nodes::WriteKind;
-use crate::error::{Error, Result};
+use crate::error::{Error, Phrase, Result};
 use crate::proto::acl::Acl;
 use crate::proto::buffer::Buffer;
 use crate::proto::jute::Writer;
@@ -49,7 +49,10 @@ impl Version {
             Self::Exactly(-1) => Err(Error::invalid(
                 op,
                 path,
-                "version -1 would mean any version: if you intend that, use Version::Any",
+                format!(
+                    "version -1 would mean any version: if you intend that, {}",
+                    Phrase::UseAnyVersion
+                ),
             )),
             Self::Exactly(version) => Ok(version),
         }

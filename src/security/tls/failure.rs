@@ -4,7 +4,7 @@ use std::io;
 
 use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error};
 
-use crate::error::{ConnectError, ConnectFailure};
+use crate::error::{ConnectError, ConnectFailure, Phrase};
 use crate::security::tls::custom_verifiers::{NOT_PINNED, is_marked_as_ca};
 
 /// Explains an error that rustls has caused. Returns `None` for any other error.
@@ -57,16 +57,17 @@ pub(crate) fn in_handshake(error: io::Error) -> io::Error {
 fn describe_certificate_error(problem: &CertificateError) -> String {
     match problem {
         CertificateError::UnknownIssuer => {
-            "the server's certificate is not signed by a trusted CA: see `Tls::ca_file`".into()
+            format!("the server's certificate is not signed by a trusted CA: see {}", Phrase::CaFile)
         }
         CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
             format!(
                 "{problem}: Java accepts such a certificate by its common name. Issue it again with a \
-                 subjectAltName, or see `Verify::CaOnly`"
+                 subjectAltName, or see {}",
+                Phrase::CaOnly
             )
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("{problem}: add the name to the certificate, or see `Verify::CaOnly`")
+            format!("{problem}: add the name to the certificate, or see {}", Phrase::CaOnly)
         }
         CertificateError::InvalidPurpose => {
             "the extendedKeyUsage of the server's certificate lacks serverAuth".into()
@@ -78,9 +79,11 @@ fn describe_certificate_error(problem: &CertificateError) -> String {
                 .into()
         }
         ca if is_marked_as_ca(ca) => {
-            "the server's certificate is that of a CA, as `openssl req -x509` makes it. It is accepted only if \
-             it is itself in the file of the trusted CAs, and there is no revocation list: see `Tls::ca_file`"
-                .into()
+            format!(
+                "the server's certificate is that of a CA, as `openssl req -x509` makes it. It is accepted only if \
+                 it is itself in the file of the trusted CAs, and there is no revocation list: see {}",
+                Phrase::CaFile
+            )
         }
         old if is_before_version_3(old) => {
             "the server's certificate, or one in its chain, is of X.509 version 1, which this client does not \
@@ -149,7 +152,7 @@ fn alert_reason(alert: AlertDescription) -> ConnectError {
         Alert::BadCertificate | Alert::CertificateRequired | Alert::NoCertificate => {
             ConnectError::new(
                 ConnectFailure::ClientCertificate,
-                "the server requires a client certificate: see `Tls::identity_files`",
+                format!("the server requires a client certificate: see {}", Phrase::IdentityFiles),
             )
         }
         Alert::CertificateUnknown

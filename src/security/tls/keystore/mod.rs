@@ -30,6 +30,7 @@ use encryption::{IterationBudget, base64};
 use error::StoreError;
 use store::{KeyStore, SecretBytes, StoredKey};
 
+use crate::error::Phrase;
 use crate::secret::Secret;
 use crate::security::tls::password::TlsPassword;
 use crate::security::tls::settings::KeySelector;
@@ -114,7 +115,7 @@ fn open(
     };
     store.map_err(|error| match error {
         StoreError::WrongPassword if password.expose().is_empty() => {
-            "the store is protected, and no password is given".into()
+            format!("the store is protected, and {}", Phrase::NoPassword)
         }
         error => error.to_string(),
     })
@@ -151,7 +152,7 @@ impl Passwords {
         };
         key.map_err(|error| match error {
             StoreError::WrongPassword if !has_key_password && self.store.expose().is_empty() => {
-                "the private key is encrypted, and no password is given".into()
+                format!("the private key is encrypted, and {}", Phrase::NoPassword)
             }
             StoreError::WrongPassword => "the password of the private key is wrong".into(),
             error => error.to_string(),
