@@ -6,7 +6,7 @@ use std::time::Duration;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::context::Context;
-use crate::escape::escaped;
+use crate::text::escape::escaped;
 
 /// A progress line on stderr. It is hidden if stderr is not a terminal.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
-use crate::walk;
+use crate::nodes::walk;
 
 /// Show how many bytes of data and how many nodes the parts of a subtree have, the largest first
 #[derive(Args, Debug)]

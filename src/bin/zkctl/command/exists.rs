@@ -1,7 +1,7 @@
 use clap::Args;
 
+use crate::connection::existence::exists;
 use crate::context::{Context, LenientPath};
-use crate::existence::exists;
 use crate::failure::Failure;
 
 /// Exit with 0 if the node exists, and with 1 if it does not

@@ -7,7 +7,7 @@ use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
 use crate::output::{Node, format_stat, hex_dump};
 use crate::request::{Request, Submit};
-use crate::zkcli::WatchArgs;
+use crate::script::zkcli::WatchArgs;
 
 /// Write the data of a node to stdout, byte by byte as it is
 #[derive(Args, Clone, Debug)]

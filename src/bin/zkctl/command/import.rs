@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::mistakes::check_prefix;
+use crate::script::mistakes::check_prefix;
 use crate::transfer::{
     CopyArgs, CopyRules, Location, OnConflict, OnSurplus, Purpose, SelectionArgs, SourceArgs, copy,
 };

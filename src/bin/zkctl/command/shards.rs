@@ -2,7 +2,7 @@ use clap::Args;
 
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
-use crate::fleet::{self, FleetLayout};
+use crate::nodes::fleet::{self, FleetLayout};
 
 /// Show each member of a fleet of `Shards` with its items
 ///

@@ -1,12 +1,12 @@
 use clap::Args;
 use zookeeper_blocking::op;
 
+use crate::connection::existence::no_node;
 use crate::context::{Context, LenientPath};
-use crate::existence::no_node;
 use crate::failure::Failure;
 use crate::output::{Node, format_stat};
 use crate::request::{Request, Submit};
-use crate::zkcli::WatchArgs;
+use crate::script::zkcli::WatchArgs;
 
 /// Print the metadata of a node: its version, times, owner, and number of children
 #[derive(Args, Debug)]

@@ -3,8 +3,8 @@ use zookeeper_blocking::path;
 
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
+use crate::nodes::walk;
 use crate::output::{AnsiColor, Node, shortened};
-use crate::walk;
 
 /// Draw a subtree, each node below its parent
 #[derive(Args, Debug)]

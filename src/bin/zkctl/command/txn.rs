@@ -6,10 +6,10 @@ use super::create::Create;
 use super::rm::check_delete_path;
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
-use crate::input::{DataArgs, max_data};
-use crate::line_source::Lines;
-use crate::mistakes::Origin;
+use crate::files::line_source::Lines;
+use crate::nodes::input::{DataArgs, max_data};
 use crate::script;
+use crate::script::mistakes::Origin;
 
 /// Apply several writes as one transaction: all of them or none
 ///

@@ -19,8 +19,8 @@ pub(crate) use typed::PartialLine;
 use crate::args::Args;
 use crate::connection::ConnectionArgs;
 use crate::context::absolute_path;
-use crate::escape::is_control;
-use crate::mistakes::{Origin, is_lenient};
+use crate::script::mistakes::{Origin, is_lenient};
+use crate::text::escape::is_control;
 
 /// Answers a shell's request for completions and ends the process. Returns if there is no request.
 pub(crate) fn answer() {

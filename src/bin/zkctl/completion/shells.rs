@@ -13,7 +13,7 @@ use clap_complete::env::{Bash, Elvish, EnvCompleter, Fish, Powershell, Shells, Z
 
 use super::rejoin_words;
 use super::typed::{PartialLine, is_plain};
-use crate::escape::is_control;
+use crate::text::escape::is_control;
 
 pub(crate) const SHELLS: Shells<'static> = Shells(&[
     &ShellAdapter::Bash,

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use zookeeper_blocking::{Acl, ClientBuilder, Permissions, Sasl, Secret};
 
 use crate::failure::Failure;
-use crate::login_hints;
+use crate::failure::login_hints;
 
 /// The schemes and credentials that `addauth` has added to a session. Clones share them.
 #[derive(Clone, Debug, Default)]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use super::connect_string::{Hosts, split_servers};
+use super::profile::Profile;
 use super::tls::TlsArgs;
-use crate::connect_string::{Hosts, split_servers};
-use crate::profile::Profile;
 
 /// The profile of a command. It hands out its credentials only for its own servers.
 #[derive(Debug, Default)]

@@ -5,11 +5,16 @@
 //! credentials and its ban on writes apply only to its own servers. Its passwords come before those
 //! of the environment, and so do its credentials if the user has named the profile.
 
+pub(crate) mod connect_string;
 mod credentials;
+pub(crate) mod existence;
 mod in_profile;
 mod java;
 pub(crate) mod max_buffer;
+pub(crate) mod profile;
 mod read_once;
+pub(crate) mod retry;
+pub(crate) mod secrets;
 mod tls;
 
 use std::ffi::OsString;
@@ -22,20 +27,20 @@ use clap::{Arg, ArgMatches, Args, Command};
 use zeroize::Zeroizing;
 use zookeeper_blocking::{Client, ClientBuilder, Tls};
 
+use connect_string::{check_no_credentials, split_servers};
 use credentials::AddedLogins;
 use in_profile::ActiveProfile;
+use profile::Profiles;
+use secrets::up_to_colon;
 use tls::TlsArgs;
 
-use crate::connect_string::{check_no_credentials, split_servers};
-use crate::escape::Stderr;
 use crate::failure::Failure;
-use crate::help::GLOBAL;
-use crate::home::expand;
-use crate::login_hints;
-use crate::profile::Profiles;
-use crate::secrets::up_to_colon;
-use crate::text_file;
-use crate::units::{buffer_size, duration};
+use crate::failure::login_hints;
+use crate::files::text_file;
+use crate::text::escape::Stderr;
+use crate::text::help::GLOBAL;
+use crate::text::home::expand;
+use crate::text::units::{buffer_size, duration};
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use zookeeper_blocking::Secret;
 
 use crate::failure::Failure;
-use crate::text_file::read_bytes;
+use crate::files::text_file::read_bytes;
 
 /// Returns the same bytes for each further client, because a pipe can be read only once. A failure
 /// is repeated too: a client that read no settings would use no TLS.

@@ -7,9 +7,9 @@ use zookeeper_blocking::{Secret, Tls, TlsPassword};
 
 use super::read_once::read_once;
 use crate::failure::Failure;
-use crate::help::GLOBAL;
-use crate::home::expand;
-use crate::text_file::decode;
+use crate::files::text_file::decode;
+use crate::text::help::GLOBAL;
+use crate::text::home::expand;
 
 /// The settings of the options, or those of a profile.
 #[derive(Args, Clone, Debug, Default)]

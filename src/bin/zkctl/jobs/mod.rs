@@ -3,6 +3,7 @@
 //!
 //! | question | file |
 //! |---|---|
+//! | how do `lock` and `elect` wait, and how does zkctl keep a node without a job? | [`contender`], [`keep_alive`] |
 //! | which options does a job have? | [`args`] |
 //! | how long may a job go on, and when is the lock released? | [`supervisor`], with [`required_node`] |
 //! | in which state is a job, and which signal follows from it? | [`processes`] |
@@ -12,9 +13,11 @@
 
 mod args;
 mod background;
+pub(crate) mod contender;
 mod deadline;
 mod group;
 mod job;
+pub(crate) mod keep_alive;
 mod members;
 mod messages;
 mod process_table;

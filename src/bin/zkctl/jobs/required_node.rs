@@ -8,7 +8,7 @@ use zookeeper_blocking::recipes::lock::Hold;
 use zookeeper_blocking::recipes::queue::HeldItem;
 use zookeeper_blocking::{Session, op, path};
 
-use crate::existence::exists;
+use crate::connection::existence::exists;
 use crate::failure::Failure;
 
 /// A node that belongs to a session, and that must exist while a command runs.

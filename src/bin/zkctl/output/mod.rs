@@ -2,6 +2,7 @@
 
 mod hex;
 mod node;
+pub(crate) mod outage;
 mod pretty;
 mod table;
 mod template;
@@ -20,9 +21,9 @@ pub(crate) use pretty::pretty;
 pub(crate) use table::{Row, Table, or_dash};
 use template::Template;
 
-use crate::escape;
 use crate::failure::Failure;
-use crate::help::GLOBAL;
+use crate::text::escape;
+use crate::text::help::GLOBAL;
 
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]

@@ -3,7 +3,7 @@
 //! In version 1 of both formats, `**` is the same as `*`, and `[^` and the backslash are literal.
 //! So a pattern that has one of them is stored with the prefix `:(glob)`, as git writes it.
 
-use crate::pattern::Pattern;
+use crate::text::pattern::Pattern;
 
 /// The most patterns that one node may have.
 pub(crate) const MAX_EXCLUDES: usize = 10_000;

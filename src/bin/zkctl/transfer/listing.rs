@@ -8,9 +8,9 @@ use serde::Serialize;
 use super::record::place;
 use super::spool::Spool;
 use super::step::{SkipReason, Step, Update};
-use crate::acl::AclList;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::nodes::acl::AclList;
 use crate::output::{AnsiColor, shortened};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -7,10 +7,10 @@ use super::directory::{Directory, DirectorySide};
 use super::ensemble::{Ensemble, Subtree, overlap};
 use super::export_file::ExportFile;
 use super::side::{Purpose, Side, Target};
-use crate::connect_string::{check_no_credentials, split_servers};
+use crate::connection::connect_string::{check_no_credentials, split_servers};
 use crate::context::{Context, absolute_path};
 use crate::failure::{Failure, NO_NODE};
-use crate::home;
+use crate::text::home;
 
 /// `/path`, `zk:/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
 #[derive(Clone, Debug)]

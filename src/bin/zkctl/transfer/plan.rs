@@ -16,7 +16,7 @@ use super::side::{Entries, Scope, Side};
 use super::step::{Fields, Goal, Role, SkipReason, Step, Update};
 use crate::context::Context;
 use crate::failure::{EXISTS, Failure};
-use crate::layouts::is_queue_item;
+use crate::nodes::layouts::is_queue_item;
 
 pub(super) struct Plan<'a> {
     source: Cursor<'a>,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use zookeeper_blocking::{Client, Walk};
 
 use super::record::is_below;
-use crate::pattern::PatternSet;
+use crate::text::pattern::PatternSet;
 
 /// Takes a path below the root.
 pub(crate) type PathTest = Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSafe>;

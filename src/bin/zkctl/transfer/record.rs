@@ -8,7 +8,7 @@ use zookeeper_blocking::{Acl, CreateMode, op};
 
 use super::exclude::Exclude;
 use crate::failure::Failure;
-pub(crate) use crate::walk::is_below;
+pub(crate) use crate::nodes::walk::is_below;
 
 /// Ends the path of git's directory, so that no node has the same path.
 pub(crate) const GIT_PATH_END: char = '\0';

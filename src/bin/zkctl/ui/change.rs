@@ -7,9 +7,9 @@ use zookeeper_blocking::{Client, CreateMode, Stat};
 
 use super::Event;
 use super::cut::keep_end;
-use crate::draft::Draft;
-use crate::existence::check_not_replaced;
+use crate::connection::existence::check_not_replaced;
 use crate::failure::Failure;
+use crate::nodes::draft::Draft;
 use crate::output::counted;
 
 pub(super) enum PendingWrite {

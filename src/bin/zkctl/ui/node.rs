@@ -3,9 +3,9 @@
 use zookeeper_blocking::{Acl, Stat};
 
 use super::pager::Pager;
-use crate::escape::{escaped, is_control};
-use crate::fleet::MemberRecord;
+use crate::nodes::fleet::MemberRecord;
 use crate::output::{hex_dump_within, pretty, time};
+use crate::text::escape::{escaped, is_control};
 
 pub(super) struct NodePane {
     pub(super) path: String,

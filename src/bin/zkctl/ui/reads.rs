@@ -7,7 +7,7 @@ use crossbeam_channel::Sender;
 use zookeeper_blocking::{Acl, Client, Error, Stat, op};
 
 use super::Event;
-use crate::fleet::{self, MemberRecord};
+use crate::nodes::fleet::{self, MemberRecord};
 
 /// What to read of which node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -9,8 +9,8 @@ use crossbeam_channel::Sender;
 use super::Event;
 
 use crate::failure::Failure;
-use crate::samples::bars;
 use crate::servers::{DEFAULT_MAX_BEHIND, Server, ServerState};
+use crate::text::samples::bars;
 
 /// The last states of one server.
 pub(super) struct ServerHistory {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use zookeeper_blocking::{Stat, path};
 
 use super::order::{self, walk_order};
-use crate::walk::is_below;
+use crate::nodes::walk::is_below;
 
 /// The visible rows of the tree. There is always at least one row, the root.
 pub(super) struct Tree {

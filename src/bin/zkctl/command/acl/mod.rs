@@ -7,9 +7,9 @@ use zookeeper_blocking::{Acl as Entry, Client, Code, Error, Stat, Version, op};
 
 mod subtree;
 
-use crate::acl::{AclList, check_hashes, check_single_entry};
 use crate::context::{Context, LenientPath};
 use crate::failure::{Failure, NOT_ALLOWED};
+use crate::nodes::acl::{AclList, check_hashes, check_single_entry};
 use crate::request::{Request, Submit};
 
 /// Show or change a node's permissions (its ACL)

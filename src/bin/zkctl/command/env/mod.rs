@@ -14,8 +14,8 @@ use zookeeper_blocking::Error;
 
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
-use crate::input::child_stdin;
-use crate::pattern::{Pattern, Patterns};
+use crate::nodes::input::child_stdin;
+use crate::text::pattern::{Pattern, Patterns};
 use subtree::read_at_one_moment;
 
 /// Run a command with the data of a subtree as environment variables

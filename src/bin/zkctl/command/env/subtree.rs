@@ -7,8 +7,8 @@ use zookeeper_blocking::Error;
 
 use crate::context::Context;
 use crate::failure::{CHANGED, Failure};
-use crate::moment::{self, ChangedNode, Moment};
-use crate::walk::refused_path;
+use crate::nodes::moment::{self, ChangedNode, Moment};
+use crate::nodes::walk::refused_path;
 
 /// The data of a node, or why it is unreadable.
 type Node = Result<Vec<u8>, Error>;

@@ -25,7 +25,7 @@ use zookeeper_blocking::testing::Record;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::home;
+use crate::text::home;
 
 const FILE_NAME: &str = "zkctl.data";
 const NEW_FILE_NAME: &str = "zkctl.data.new";

@@ -11,7 +11,7 @@ use zookeeper_blocking::Secret;
 use zookeeper_blocking::testing::{self, Builder, Ensemble};
 
 use crate::failure::Failure;
-use crate::units::duration;
+use crate::text::units::duration;
 
 #[derive(Args, Debug)]
 pub(super) struct Settings {

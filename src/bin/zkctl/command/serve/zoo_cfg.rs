@@ -12,8 +12,8 @@ use zookeeper_blocking::{JavaConfig, JavaProperty};
 use super::settings::{self, Settings, is_taken};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::home;
-use crate::units::buffer_size;
+use crate::text::home;
+use crate::text::units::buffer_size;
 
 pub(super) const HELP: &str = "\
 --config reads the following settings, which must be spelled like this: clientPort, \

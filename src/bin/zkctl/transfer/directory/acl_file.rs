@@ -16,9 +16,9 @@ use std::path::Path;
 use zookeeper_blocking::Acl;
 
 use super::layout::{ACL, Directory, content_lines, invalid, node_file};
-use crate::acl::{AclList, check_acl};
 use crate::failure::Failure;
-use crate::text_file;
+use crate::files::text_file;
+use crate::nodes::acl::{AclList, check_acl};
 use crate::transfer::privacy::{has_hash, hides_data};
 use crate::transfer::record::same_entries;
 use crate::transfer::side::Purpose;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::layout::{EXCLUDE, invalid, node_file};
 use crate::failure::Failure;
-use crate::text_file;
+use crate::files::text_file;
 use crate::transfer::exclude::{Exclude, MAX_EXCLUDES};
 
 /// Returns the patterns of this node.

@@ -15,7 +15,7 @@ use super::layout::{
 use super::mark::{self, InDoubtLine};
 use super::unsynced::{Unsynced, sync_file};
 use crate::failure::Failure;
-use crate::text_file;
+use crate::files::text_file;
 use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::privacy::{private_mode, restrict, restricted_mode};
 use crate::transfer::step::Goal;

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 
 use crate::failure::Failure;
-use crate::home;
+use crate::text::home;
 
 pub(super) const DATA: &str = "zknode.data";
 pub(super) const ACL: &str = "zknode.acl";

@@ -18,8 +18,8 @@ use rustix::process::umask;
 
 use super::files::keep_owner;
 use super::layout::{Directory, TEMPORARY, at, directories, open_directory};
-use crate::escape::Stderr;
 use crate::failure::Failure;
+use crate::text::escape::Stderr;
 
 /// The lock of a target, which may not exist yet.
 #[derive(Default)]

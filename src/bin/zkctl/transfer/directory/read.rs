@@ -11,7 +11,7 @@ use super::exclude_file;
 use super::layout::{COUNTER, DATA, Directory, GIT, NODE_FILES};
 use super::layout::{at, content_lines, invalid, is_store, leads_into, list, node_file, node_name};
 use crate::failure::Failure;
-use crate::text_file;
+use crate::files::text_file;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, GIT_PATH_END, Origin, Record};
 use crate::transfer::side::{Entries, Purpose};

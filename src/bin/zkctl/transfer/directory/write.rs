@@ -16,7 +16,7 @@ use super::lock::TargetLock;
 use super::{exclude_file, read};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::input::max_data;
+use crate::nodes::input::max_data;
 use crate::output::counted;
 use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::privacy::{adds_readers, hides_data};

@@ -11,8 +11,8 @@ use zookeeper_blocking::{Acl, Code, Error, Permissions, digest_id};
 
 use super::servers::Ensemble;
 use super::temporary_login::{PasswordFile, USER};
+use crate::connection::retry::repeated;
 use crate::failure::{Failure, NOT_ALLOWED};
-use crate::retry::repeated;
 use crate::transfer::record::{place, same_entries};
 
 pub(super) struct Access {

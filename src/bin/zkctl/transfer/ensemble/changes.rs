@@ -12,10 +12,10 @@ use std::rc::Rc;
 
 use zookeeper_blocking::{Client, Error, Stat, path};
 
+use crate::nodes::walk::refused_path;
 use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::is_below;
-use crate::walk::refused_path;
 
 /// The start of a read, with which its nodes are compared.
 pub(super) struct Baseline {

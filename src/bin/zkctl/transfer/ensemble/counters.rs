@@ -6,10 +6,10 @@ use std::fmt::Display;
 
 use zookeeper_blocking::{Client, Code, Error, Stat, Transaction, Version, op, path};
 
+use crate::connection::retry::repeated;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::counted;
-use crate::retry::repeated;
 
 /// Returns the number of the next sequential child.
 ///

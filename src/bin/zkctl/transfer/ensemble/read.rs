@@ -10,10 +10,10 @@ use super::counters;
 use super::servers::Ensemble;
 use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
+use crate::nodes::walk::refused_path;
 use crate::transfer::pruning::Pruning;
 use crate::transfer::record::{Entry, NodeKind, Origin, Record, is_below};
 use crate::transfer::side::{Entries, Purpose, Scope};
-use crate::walk::refused_path;
 
 /// Returns the nodes of a subtree. A target without a root has none.
 pub(super) fn entries<'a>(

@@ -11,9 +11,9 @@ use super::counters::{self, CounterGap, CounterReport};
 use super::servers::Ensemble;
 use super::set_acls::{NodeAcl, has_acl, set_acls};
 use super::widened::WidenedNodes;
-use crate::existence::is_private;
+use crate::connection::existence::is_private;
+use crate::connection::retry::{MAX_TRIES, is_retryable, repeated};
 use crate::failure::Failure;
-use crate::retry::{MAX_TRIES, is_retryable, repeated};
 use crate::transfer::privacy::hides_data;
 use crate::transfer::record::{Record, is_below};
 

@@ -3,7 +3,7 @@
 use zookeeper_blocking::{Acl, Client, Code, Error, op};
 
 use super::access::digest_user;
-use crate::retry::{MAX_TRIES, is_retryable, repeated};
+use crate::connection::retry::{MAX_TRIES, is_retryable, repeated};
 
 /// A path, and an ACL for it.
 pub(super) type NodeAcl = (String, Vec<Acl>);

@@ -1,5 +1,5 @@
 //! A subtree of an ensemble as it was at one moment: a spooled walk, and the nodes that have changed
-//! since the walk began. [`crate::moment`] has the method.
+//! since the walk began. [`crate::nodes::moment`] has the method.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -12,10 +12,10 @@ use zookeeper_blocking::{Client, op, path};
 use super::counters;
 use super::read::{self, below_root};
 use super::spool_format::load;
-use crate::existence::{is_private, no_node};
+use crate::connection::existence::{is_private, no_node};
+use crate::connection::retry::repeated;
 use crate::failure::Failure;
-use crate::moment::ChangedNode;
-use crate::retry::repeated;
+use crate::nodes::moment::ChangedNode;
 use crate::transfer::record::{Entry, is_below, order};
 use crate::transfer::side::Entries;
 use crate::transfer::spool::Spool;

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use zookeeper_blocking::digest_id;
 
 use crate::failure::Failure;
-use crate::home::state_directory;
+use crate::text::home::state_directory;
 
 /// The name of the `digest` user.
 pub(super) const USER: &str = "zkctl-restore";

@@ -14,8 +14,8 @@ use zookeeper_blocking::{Acl, Client, Code, Error};
 use super::access::is_sealed;
 use super::servers::Ensemble;
 use super::set_acls::{NodeAcl, set_acls};
-use crate::acl::AclList;
 use crate::failure::Failure;
+use crate::nodes::acl::AclList;
 
 /// Shared by the command, the writer and the thread that handles a signal.
 pub(super) struct WidenedNodes {

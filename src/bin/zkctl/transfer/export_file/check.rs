@@ -7,14 +7,14 @@ use zookeeper_blocking::path;
 use super::line::Line;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::line_source::Lines;
+use crate::files::line_source::Lines;
+use crate::nodes::walk::MAX_DEPTH;
 use crate::output::counted;
 use crate::progress::Progress;
 use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::privacy::hides_data;
 use crate::transfer::record::{Record, is_below, order};
 use crate::transfer::side::Purpose;
-use crate::walk::MAX_DEPTH;
 
 /// What is known of a file that has no errors.
 #[derive(Default)]

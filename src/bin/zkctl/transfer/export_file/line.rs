@@ -10,7 +10,7 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use zookeeper_blocking::Acl;
 
-use crate::acl::{AclList, check_acl};
+use crate::nodes::acl::{AclList, check_acl};
 use crate::transfer::exclude::{Exclude, MAX_EXCLUDES, Reach};
 use crate::transfer::nodes_in_doubt::NodesInDoubt;
 use crate::transfer::record::{NodeKind, Origin, Record, place};
@@ -360,7 +360,7 @@ mod tests {
     fn text_whose_escapes_would_make_the_line_too_long_is_base64() {
         let record = Record { data: Some(vec![0; 16 << 20]), ..Record::new("/a".into()) };
         assert!(Line::new("/", &record).data_b64.is_some());
-        const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < crate::lines::MAX_LINE) };
+        const { assert!(MAX_DATA / 3 * 4 + (1 << 20) < crate::text::lines::MAX_LINE) };
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Opens a script or an export, which may be compressed or a pipe. [`crate::lines`] decodes it.
+//! Opens a script or an export, which may be compressed or a pipe. [`crate::text::lines`] decodes it.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -9,8 +9,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
 use crate::failure::Failure;
-use crate::home::expand;
-use crate::lines::TextLines;
+use crate::text::home::expand;
+use crate::text::lines::TextLines;
 
 /// The lines of a file or of stdin with their numbers, without line endings.
 pub(crate) struct Lines {
@@ -24,7 +24,7 @@ impl Lines {
     pub(crate) fn open(name: &str) -> Result<Self, Failure> {
         if matches!(name, "-" | "/dev/stdin") {
             return Self::new(
-                Box::new(crate::stdin::open()?),
+                Box::new(crate::files::stdin::open()?),
                 "stdin",
                 io::stdin().as_fd().try_clone_to_owned().ok(),
             );

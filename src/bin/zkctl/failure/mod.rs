@@ -1,5 +1,7 @@
 //! Why a command ended without success: the exit code, and a message that says what to do next.
 
+pub(crate) mod login_hints;
+
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::io;
@@ -8,8 +10,7 @@ use std::process::ExitStatus;
 
 use zookeeper_blocking::{Code, Error, Phrase, RecipeError};
 
-use crate::escape::Stderr;
-use crate::login_hints;
+use crate::text::escape::Stderr;
 
 #[derive(Debug)]
 pub(crate) enum Failure {

@@ -10,9 +10,9 @@ use crossbeam_channel::unbounded;
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::membership::KeptNode;
 
+use super::CommandArgs;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::jobs::{self, CommandArgs};
 use crate::output::Node;
 
 /// Runs the command while the node exists. Without a command, prints the node and waits for a
@@ -23,7 +23,7 @@ pub(crate) fn with_node(
     command: &CommandArgs,
 ) -> Result<(), Failure> {
     if let Some(command) = command.words() {
-        return jobs::run(context, &command);
+        return super::run(context, &command);
     }
     context.output.record(&Node { path: node.path(), ..Node::default() }, node.path())?;
     context.output.flush_to_reader()?;
@@ -55,7 +55,7 @@ pub(crate) fn until_end(
     });
     // A parent program keeps zkctl alive through a pipe. Without such a parent, stdin is a terminal
     // or /dev/null.
-    if is_stdin_free && stdin_is_pipe() && crate::stdin::open().is_ok() {
+    if is_stdin_free && stdin_is_pipe() && crate::files::stdin::open().is_ok() {
         let wait = move || {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
             let _ = sender.send(());

@@ -5,8 +5,8 @@ use zookeeper_blocking::recipes::Shards;
 use zookeeper_blocking::recipes::membership::MemberShare;
 use zookeeper_blocking::{Client, Error, path};
 
+use super::layouts::{children, first_ephemeral};
 use crate::failure::Failure;
-use crate::layouts::{children, first_ephemeral};
 use crate::output::{Row, or_dash};
 
 #[derive(Clone, Copy)]

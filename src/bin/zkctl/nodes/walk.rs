@@ -2,8 +2,8 @@
 
 use zookeeper_blocking::{Code, Error, Stat};
 
+use crate::connection::existence::is_private;
 use crate::context::Context;
-use crate::existence::is_private;
 use crate::failure::Failure;
 
 /// The most names that a path to be written may have. Each parent needs a request with its whole

@@ -11,10 +11,10 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use zookeeper_blocking::Version;
 
+use crate::connection::existence::is_private;
 use crate::context::Context;
-use crate::existence::is_private;
 use crate::failure::Failure;
-use crate::home;
+use crate::text::home;
 
 /// The default of [`max_data`].
 pub(crate) const MAX_DATA: usize = 64 << 20;
@@ -53,7 +53,8 @@ impl DataArgs {
                              --literal takes it as it is typed";
                 read_all(
                     "stdin",
-                    crate::stdin::open().map_err(|_| Failure::usage(taken).ending_script())?,
+                    crate::files::stdin::open()
+                        .map_err(|_| Failure::usage(taken).ending_script())?,
                     limit,
                 )?
             }
@@ -159,7 +160,7 @@ fn read_all(name: &str, reader: impl Read, limit: usize) -> Result<Vec<u8>, Fail
 
 /// Returns the stdin for a child process: zkctl's stdin, unless it holds the rest of a script.
 pub(crate) fn child_stdin() -> Stdio {
-    if io::stdin().is_terminal() || crate::stdin::open().is_ok() {
+    if io::stdin().is_terminal() || crate::files::stdin::open().is_ok() {
         Stdio::inherit()
     } else {
         Stdio::null()

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::connect_string::has_port;
+use super::connect_string::has_port;
 
 pub(crate) fn without_secrets(mut error: clap::Error, words: &[impl AsRef<OsStr>]) -> clap::Error {
     let is_login = words.iter().any(|word| word.as_ref() == "addauth");

@@ -7,9 +7,9 @@ use zookeeper_blocking::recipes::lock::{ContenderKind, Lock, parse_contender};
 use zookeeper_blocking::recipes::queue::QueueKind::{CuratorPriority, Delay, Id, Priority, Simple};
 use zookeeper_blocking::{Client, Pending, op, path};
 
-use crate::existence::is_private;
+use crate::connection::existence::is_private;
+use crate::connection::retry::repeated;
 use crate::failure::Failure;
-use crate::retry::repeated;
 
 /// How the holders of a lock or an election are stored.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -25,8 +25,9 @@ use serde::{Deserialize, Deserializer};
 use toml::{Spanned, Value};
 
 use crate::failure::Failure;
-use crate::units::{buffer_size, check_comma, duration_with_any_comma};
-use crate::{home, text_file};
+use crate::files::text_file;
+use crate::text::home;
+use crate::text::units::{buffer_size, check_comma, duration_with_any_comma};
 
 /// The settings of one ensemble. They are named like the options.
 #[derive(Deserialize, Default, Clone, Debug)]

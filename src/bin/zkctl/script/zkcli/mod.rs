@@ -7,8 +7,8 @@ use std::ffi::OsString;
 
 pub(crate) use line::Line;
 
+use crate::connection::secrets::without_password;
 use crate::failure::Failure;
-use crate::secrets::without_password;
 
 /// The help that maps zkCli.sh's commands to zkctl's.
 pub(crate) const TABLE: &str = "\

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::str::FromStr;
 
-use crate::glob::Glob;
+use super::glob::Glob;
 
 /// A name at any depth, or a path from the root of a subtree. Only `**` matches a slash.
 #[derive(Clone, Debug)]

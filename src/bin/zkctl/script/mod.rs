@@ -1,14 +1,19 @@
 //! Lines of commands, as `batch`, `txn` and `shell` read them.
 
+pub(crate) mod mistakes;
+pub(crate) mod words;
+pub(crate) mod zkcli;
+
 use std::marker::PhantomData;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
+use mistakes::{Origin, check_words, with_checked_paths};
+use words::split;
+
+use crate::connection::secrets::without_secrets;
 use crate::failure::Failure;
-use crate::mistakes::{Origin, check_words, with_checked_paths};
-use crate::secrets::without_secrets;
-use crate::words::split;
-use crate::{tips, zkcli};
+use crate::text::tips;
 
 /// The end of the help of the commands that read such lines.
 pub(crate) const SYNTAX: &str = "\

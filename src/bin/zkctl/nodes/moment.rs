@@ -20,10 +20,10 @@ use zookeeper_blocking::{
     Acl, Client, Code, Error, EventKind, Stat, WatchMode, WatchedEvent, WatcherType, op,
 };
 
+use crate::connection::existence::is_private;
+use crate::connection::retry::{is_retryable, repeated};
 use crate::context::Context;
-use crate::existence::is_private;
 use crate::failure::Failure;
-use crate::retry::{is_retryable, repeated};
 
 /// A node that has changed since the walk began.
 #[derive(Clone)]

@@ -7,8 +7,8 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 use crate::failure::Failure;
-use crate::home::expand;
-use crate::lines::TextLines;
+use crate::text::home::expand;
+use crate::text::lines::TextLines;
 
 /// Reads a small file, which may be secret. Each line of the result ends with LF.
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Zeroizing<String>, Failure> {

@@ -3,8 +3,8 @@
 
 use zookeeper_blocking::{Client, Code, Error, Stat, op};
 
+use super::retry::repeated;
 use crate::failure::{CHANGED, Failure};
-use crate::retry::repeated;
 
 pub(crate) fn exists(client: &Client, path: &str) -> Result<bool, Error> {
     match client.exists(path) {

@@ -3,9 +3,9 @@
 //! The rules follow `ZooKeeperMain` and the classes in `org.apache.zookeeper.cli`, 3.8 and 3.9.
 
 use super::{check_path, tip};
+use crate::connection::secrets::without_password;
 use crate::failure::Failure;
-use crate::secrets::without_password;
-use crate::words::{MAX_WORDS, SplitError};
+use crate::script::words::{MAX_WORDS, SplitError};
 
 /// A line in the words of zkctl.
 #[derive(Debug, Default)]

@@ -8,9 +8,9 @@ use std::process::Command;
 use tempfile::TempPath;
 use zookeeper_blocking::{Client, Stat};
 
-use crate::existence::check_not_replaced;
+use super::input::child_stdin;
+use crate::connection::existence::check_not_replaced;
 use crate::failure::Failure;
-use crate::input::child_stdin;
 use crate::signals::Signals;
 
 pub(crate) struct Draft {

@@ -13,8 +13,8 @@ use rustix::process::getpgrp;
 use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp};
 use zookeeper_blocking::{Client, Health, Phrase};
 
-use crate::escape::Stderr;
 use crate::failure::{Failure, with_option_names};
+use crate::text::escape::Stderr;
 
 #[derive(Args, Debug)]
 pub(crate) struct OutageArgs {

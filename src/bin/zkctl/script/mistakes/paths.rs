@@ -10,8 +10,8 @@ use clap::{Arg, ArgMatches, Command};
 use super::Origin;
 use crate::context::{Context, LenientPath};
 use crate::failure::Failure;
+use crate::nodes::walk::MAX_DEPTH;
 use crate::transfer::Location;
-use crate::walk::MAX_DEPTH;
 
 /// Refuses empty paths: they come from variables without a value, and would mean the root. Refuses
 /// the locations of `cp` too, which would be relative paths on the current servers.

@@ -11,7 +11,7 @@ use clap::{ArgMatches, Command};
 
 pub(crate) use paths::{check_prefix, is_lenient, with_checked_paths};
 
-use crate::escape::Stderr;
+use crate::text::escape::Stderr;
 
 /// Where the words of a command come from.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::ffi::OsStr;
 use clap::{Arg, ArgMatches, Command};
 
 use super::{Origin, warn};
-use crate::acl::AclList;
-use crate::connect_string::has_port;
+use crate::connection::connect_string::has_port;
+use crate::nodes::acl::AclList;
 
 /// Passes data that `--` or `--literal` marks as data.
 pub(super) fn check(
