@@ -4,9 +4,10 @@ use std::collections::BinaryHeap;
 use clap::Args;
 use serde::Serialize;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::nodes::walk;
+use crate::text::path_argument::LenientPath;
 
 /// Show how many bytes of data and how many nodes the parts of a subtree have, the largest first
 #[derive(Args, Debug)]

@@ -1,8 +1,9 @@
 use clap::Args;
 
 use crate::connection::existence::exists;
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
+use crate::text::path_argument::LenientPath;
 
 /// Exit with 0 if the node exists, and with 1 if it does not
 #[derive(Args, Debug)]

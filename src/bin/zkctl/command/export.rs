@@ -1,7 +1,8 @@
 use clap::Args;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
+use crate::text::path_argument::LenientPath;
 use crate::transfer::{Location, Purpose, SelectionArgs, export};
 
 /// Write a subtree to stdout, in a format that `import` can restore

@@ -3,11 +3,12 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use zookeeper_blocking::{Stat, op};
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Node, format_stat, hex_dump};
 use crate::request::{Request, Submit};
 use crate::script::zkcli::WatchArgs;
+use crate::text::path_argument::LenientPath;
 
 /// Write the data of a node to stdout, byte by byte as it is
 #[derive(Args, Clone, Debug)]

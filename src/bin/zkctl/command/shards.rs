@@ -1,8 +1,9 @@
 use clap::Args;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::nodes::fleet::{self, FleetLayout};
+use crate::text::path_argument::LenientPath;
 
 /// Show each member of a fleet of `Shards` with its items
 ///

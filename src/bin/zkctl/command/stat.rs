@@ -2,11 +2,12 @@ use clap::Args;
 use zookeeper_blocking::op;
 
 use crate::connection::existence::no_node;
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Node, format_stat};
 use crate::request::{Request, Submit};
 use crate::script::zkcli::WatchArgs;
+use crate::text::path_argument::LenientPath;
 
 /// Print the metadata of a node: its version, times, owner, and number of children
 #[derive(Args, Debug)]

@@ -1,7 +1,8 @@
 use clap::Args;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
+use crate::text::path_argument::LenientPath;
 
 /// Wait until the server has caught up with the leader
 ///

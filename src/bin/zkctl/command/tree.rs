@@ -1,10 +1,11 @@
 use clap::Args;
 use zookeeper_blocking::path;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::nodes::walk;
 use crate::output::{AnsiColor, Node, shortened};
+use crate::text::path_argument::LenientPath;
 
 /// Draw a subtree, each node below its parent
 #[derive(Args, Debug)]

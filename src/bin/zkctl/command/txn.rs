@@ -4,12 +4,13 @@ use zookeeper_blocking::{ClientTransaction, Error, OpResult, Version};
 
 use super::create::Create;
 use super::rm::check_delete_path;
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::files::line_source::Lines;
 use crate::nodes::input::{DataArgs, max_data};
 use crate::script;
 use crate::script::mistakes::Origin;
+use crate::text::path_argument::LenientPath;
 
 /// Apply several writes as one transaction: all of them or none
 ///

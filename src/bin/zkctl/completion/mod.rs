@@ -18,9 +18,9 @@ pub(crate) use typed::PartialLine;
 
 use crate::args::Args;
 use crate::connection::ConnectionArgs;
-use crate::context::absolute_path;
 use crate::script::mistakes::{Origin, is_lenient};
 use crate::text::escape::is_control;
+use crate::text::path_argument::absolute_path;
 
 /// Answers a shell's request for completions and ends the process. Returns if there is no request.
 pub(crate) fn answer() {

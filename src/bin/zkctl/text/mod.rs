@@ -7,6 +7,7 @@
 //! | [`help`], [`tips`] | the general help, and what to type instead of the spellings of other tools |
 //! | [`home`] | `~`, and the directory for zkctl's state |
 //! | [`lines`] | decodes a stream of lines |
+//! | [`path_argument`] | relative paths, and paths that may have empty names |
 //! | [`samples`] | percentiles and histograms of measured durations |
 //! | [`units`] | times and sizes |
 
@@ -15,6 +16,7 @@ pub(crate) mod glob;
 pub(crate) mod help;
 pub(crate) mod home;
 pub(crate) mod lines;
+pub(crate) mod path_argument;
 pub(crate) mod pattern;
 pub(crate) mod samples;
 pub(crate) mod tips;

@@ -8,9 +8,10 @@ use super::ensemble::{Ensemble, Subtree, overlap};
 use super::export_file::ExportFile;
 use super::side::{Purpose, Side, Target};
 use crate::connection::connect_string::{check_no_credentials, split_servers};
-use crate::context::{Context, absolute_path};
+use crate::context::Context;
 use crate::failure::{Failure, NO_NODE};
 use crate::text::home;
+use crate::text::path_argument::absolute_path;
 
 /// `/path`, `zk:/path`, `zk://servers/path`, `host:port/path`, `profile:/path`, `@file` or `@directory/`.
 #[derive(Clone, Debug)]

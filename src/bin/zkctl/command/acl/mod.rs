@@ -7,10 +7,11 @@ use zookeeper_blocking::{Acl as Entry, Client, Code, Error, Stat, Version, op};
 
 mod subtree;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::{Failure, NOT_ALLOWED};
 use crate::nodes::acl::{AclList, check_hashes, check_single_entry};
 use crate::request::{Request, Submit};
+use crate::text::path_argument::LenientPath;
 
 /// Show or change a node's permissions (its ACL)
 ///

@@ -12,9 +12,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use zookeeper_blocking::Error;
 
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::nodes::input::child_stdin;
+use crate::text::path_argument::LenientPath;
 use crate::text::pattern::{Pattern, Patterns};
 use subtree::read_at_one_moment;
 

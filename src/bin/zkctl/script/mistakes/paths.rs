@@ -8,9 +8,10 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 use super::Origin;
-use crate::context::{Context, LenientPath};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::nodes::walk::MAX_DEPTH;
+use crate::text::path_argument::LenientPath;
 use crate::transfer::Location;
 
 /// Refuses empty paths: they come from variables without a value, and would mean the root. Refuses
