@@ -11,7 +11,7 @@ use std::sync::{Arc, Once};
 use rustix::process::{Pid, Signal, kill_process_group};
 use signal_hook::consts::{SIGTTIN, SIGTTOU};
 
-use crate::output::outage::{note_in_background, would_output_stop_zkctl};
+use crate::output::tostop::{note_in_background, would_output_stop_zkctl};
 use crate::signals::is_any_pending;
 
 /// Shared by the main thread and the thread that waits for the first process.

@@ -6,6 +6,7 @@ pub(crate) mod outage;
 mod pretty;
 mod table;
 mod template;
+pub(crate) mod tostop;
 
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;

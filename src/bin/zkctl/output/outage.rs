@@ -3,16 +3,15 @@
 //! The client keeps trying for ever, also if the servers refuse its Kerberos login or its
 //! certificate. Without these lines, such a command would look like one that has nothing to do.
 
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use clap::Args;
 use crossbeam_channel::{Receiver, Sender, at, bounded, never, select};
 use log::Level;
-use rustix::process::getpgrp;
-use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp};
 use zookeeper_blocking::{Client, Health, Phrase};
 
+use super::tostop::would_output_stop_zkctl;
 use crate::failure::{Failure, with_option_names};
 use crate::text::escape::Stderr;
 
@@ -124,22 +123,6 @@ fn print_unless_logged(level: Level, line: &str) {
     if !log::log_enabled!(level) && !would_output_stop_zkctl() {
         Stderr::print(format_args!("zkctl: {line}\n"));
     }
-}
-
-/// Prints a line from a thread of its own, because a write can block. Prints nothing if that would
-/// stop zkctl.
-pub(crate) fn note_in_background(line: String) {
-    if !would_output_stop_zkctl() {
-        let _ =
-            thread::Builder::new().spawn(move || Stderr::print(format_args!("zkctl: {line}\n")));
-    }
-}
-
-/// After `stty tostop`, a terminal stops a background job that writes to it. A stopped zkctl would
-/// lose its session.
-pub(crate) fn would_output_stop_zkctl() -> bool {
-    tcgetattr(io::stderr()).is_ok_and(|modes| modes.local_modes.contains(LocalModes::TOSTOP))
-        && tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp())
 }
 
 /// The library logs an outage after the same time.
