@@ -8,14 +8,14 @@ pub(crate) fn is_retryable(error: &Error) -> bool {
 }
 
 /// Repeats a step whose answer was lost. It must have the same effect if it is performed twice.
-pub(crate) fn repeated<T>(mut step: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+pub(crate) fn repeated<T>(mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
     for _ in 1..MAX_TRIES {
-        match step() {
+        match attempt() {
             Err(error) if is_retryable(&error) => {}
             result => return result,
         }
     }
-    step()
+    attempt()
 }
 
 /// Each try waits for a connection, up to the timeout.

@@ -37,7 +37,7 @@ use crossbeam_channel::select;
 pub(crate) use args::{CommandArgs, LossArgs};
 pub(crate) use processes::{KILL_TIMEOUT, KillPolicy, Processes};
 pub(crate) use required_node::RequiredNode;
-pub(crate) use supervisor::{HeldJob, JobKind};
+pub(crate) use supervisor::{GuardedJob, JobKind};
 
 use crate::context::Context;
 use crate::failure::Failure;

@@ -63,7 +63,7 @@ impl Timeouts {
         self.groups.retain(|group| all.iter().any(|process| process.group == *group));
         let known_count = self.groups.len();
         for process in &all {
-            if self.is_step(process, &all) {
+            if self.is_timeout_of_job(process, &all) {
                 self.groups.insert(process.group);
             }
         }
@@ -71,7 +71,7 @@ impl Timeouts {
     }
 
     /// Whether `process` is a `timeout` of the command, and not of a daemon that it has started.
-    fn is_step(&self, process: &Process, all: &[Process]) -> bool {
+    fn is_timeout_of_job(&self, process: &Process, all: &[Process]) -> bool {
         let is_daemon = |parent: &Process| {
             parent.group != self.command_group
                 && !self.groups.contains(&parent.group)

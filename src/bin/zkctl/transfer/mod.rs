@@ -22,7 +22,7 @@
 //! | What may other users of the machine read? | [`privacy`] |
 
 mod copy;
-mod counter_steps;
+mod counter_increments;
 mod diff;
 mod directory;
 mod empty_directories;

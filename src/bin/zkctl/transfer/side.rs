@@ -233,7 +233,7 @@ pub(crate) trait Target {
     }
 
     /// Whether a counter can only be advanced step by step.
-    fn needs_counter_steps(&self) -> bool {
+    fn needs_counter_increments(&self) -> bool {
         false
     }
 
@@ -251,12 +251,12 @@ pub(crate) struct WriteOptions<'a> {
     pub(crate) source_root: &'a str,
     pub(crate) goal: Goal,
     pub(crate) is_quiet: bool,
-    /// How many steps may be spent on the sequence counters.
-    pub(crate) counter_steps: u64,
+    /// How many increments may be spent on the sequence counters.
+    pub(crate) counter_increments: u64,
     /// Whether the source [has an open root](Side::has_open_root), and ACLs are copied.
     pub(crate) has_open_root: bool,
     /// Whether nodes are deleted only at the end, and only for [`Ending::Complete`].
-    pub(crate) holds_deletions: bool,
+    pub(crate) defers_deletions: bool,
 }
 
 /// Applies the steps of a plan, while the plan still reads the target.

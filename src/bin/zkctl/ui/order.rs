@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn contenders_of_apaches_recipes_are_in_the_order_of_their_turns() {
+    fn contenders_of_apaches_recipes_are_in_queue_order() {
         let expected = [
             "z",
             "x-72057594037927999-0000000001",

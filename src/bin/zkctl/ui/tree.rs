@@ -68,7 +68,7 @@ impl Tree {
     }
 
     /// Moves the selection by this many rows.
-    pub(super) fn step(&mut self, rows: isize) {
+    pub(super) fn move_selection(&mut self, rows: isize) {
         self.selected = self.selected.saturating_add_signed(rows).min(self.rows.len() - 1);
     }
 
@@ -272,9 +272,9 @@ mod tests {
         assert_eq!(tree.selected(), "/a/y");
         tree.set_children("/a", names(&["x"]));
         assert_eq!(tree.selected(), "/a");
-        tree.step(-5);
+        tree.move_selection(-5);
         assert_eq!(tree.selected(), "/");
-        tree.step(50);
+        tree.move_selection(50);
         assert_eq!(tree.selected(), "/b");
     }
 

@@ -23,8 +23,8 @@ pub(super) struct ImportArgs {
 
     /// As for `zkctl import`: advance the sequence counters of each export by at most this many
     /// steps
-    #[arg(long, value_name = "STEPS", requires = "files")]
-    counter_steps: Option<u64>,
+    #[arg(long = "counter-steps", value_name = "STEPS", requires = "files")]
+    counter_increments: Option<u64>,
 
     /// As for `zkctl import`: take each export literally, and accept an ACL that looks like a
     /// mistake
@@ -40,9 +40,9 @@ impl ImportArgs {
     /// Returns the `zkctl import` of one file. The server is new, so it overwrites nothing but the
     /// root and the nodes of an earlier file.
     fn command(&self, file: &str) -> Result<Import, Failure> {
-        let steps = self.counter_steps.map(|steps| format!("--counter-steps={steps}"));
+        let option = self.counter_increments.map(|max| format!("--counter-steps={max}"));
         let mut words = vec!["--force"];
-        words.extend(steps.as_deref());
+        words.extend(option.as_deref());
         if self.exact {
             words.push("--exact");
         }

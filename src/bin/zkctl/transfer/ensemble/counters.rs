@@ -80,13 +80,13 @@ pub(super) fn advance(
     let child = format!("zkctl-{:016x}", fastrand::u64(..));
     // A node that others create again and again must not make this endless.
     let mut rounds =
-        counters.iter().map(|one| one.wanted as usize).sum::<usize>() / STEPS_PER_ROUND + 2;
+        counters.iter().map(|one| one.wanted as usize).sum::<usize>() / INCREMENTS_PER_ROUND + 2;
     while !counters.is_empty() && rounds > 0 {
         counters = repeated(|| round(client, &counters, &child))?
             .into_iter()
             .zip(counters)
-            .filter_map(|(step, counter)| {
-                match step {
+            .filter_map(|(state, counter)| {
+                match state {
                     CounterState::Reached => report.advanced += 1,
                     CounterState::Gone => {}
                     CounterState::Refused(code) => report.miss(&counter, code),
@@ -112,7 +112,7 @@ enum CounterState {
     Refused(Code),
 }
 
-/// Takes up to [`STEPS_PER_ROUND`] steps. A child is created and deleted in one transaction, so no client
+/// Makes up to [`INCREMENTS_PER_ROUND`] increments. A child is created and deleted in one transaction, so no client
 /// sees it, and none stays behind.
 fn round(
     client: &Client,
@@ -124,7 +124,7 @@ fn round(
     let stats = client.submit_all(counters.iter().map(|counter| op::Exists::new(&counter.path)))?;
     let mut states = Vec::new();
     let mut sent = Vec::new();
-    let mut budget = STEPS_PER_ROUND;
+    let mut budget = INCREMENTS_PER_ROUND;
     for (counter, stat) in counters.iter().zip(stats) {
         let mut gap = match stat {
             Ok(Some(stat)) => counter.wanted.saturating_sub(of(&stat)) as usize,
@@ -138,10 +138,13 @@ fn round(
             (TRANSACTION_BYTES / (2 * (client.chroot().len() + path.len()) + 80)).max(1);
         while gap > 0 && budget > 0 {
             let count = gap.min(budget).min(per_transaction);
-            let step = |all: Transaction<'static>, _| {
+            let increment = |all: Transaction<'static>, _| {
                 all.create(path.clone(), "").delete(path.clone(), Version::Any)
             };
-            sent.push((states.len(), client.submit((0..count).fold(Transaction::new(), step))?));
+            sent.push((
+                states.len(),
+                client.submit((0..count).fold(Transaction::new(), increment))?,
+            ));
             gap -= count;
             budget -= count;
         }
@@ -150,8 +153,8 @@ fn round(
     // All are awaited before an error is returned: the next round must see their effects.
     let results: Vec<_> = sent.into_iter().map(|(index, sent)| (index, sent.wait())).collect();
     for (index, result) in results {
-        if let (Err(error), Some(step)) = (result, states.get_mut(index)) {
-            *step = refusal(error)?;
+        if let (Err(error), Some(state)) = (result, states.get_mut(index)) {
+            *state = refusal(error)?;
         }
     }
     Ok(states)
@@ -167,7 +170,7 @@ fn refusal(error: Error) -> Result<CounterState, Error> {
 }
 
 /// The most steps between two checks for a signal.
-const STEPS_PER_ROUND: usize = 10_000;
+const INCREMENTS_PER_ROUND: usize = 10_000;
 /// A server keeps all other clients waiting while it performs a transaction.
 const TRANSACTION_BYTES: usize = 64 << 10;
 const MAX_NAMED: usize = 10;

@@ -191,7 +191,7 @@ impl BatchWriter {
         for ((path, _), result) in set_acls(&self.client, acls) {
             match result {
                 Ok(()) => {}
-                Err(error) if self.cannot_hold(&error) => {
+                Err(error) if self.cannot_store(&error) => {
                     self.outcome.not_changed += 1;
                     self.report(error);
                     refused.insert(path);
@@ -229,12 +229,12 @@ impl BatchWriter {
                         self.widened.forget(path);
                         failed = failed.and(Err(error));
                     }
-                    (_, "set_data") if self.cannot_hold(&error) => {
+                    (_, "set_data") if self.cannot_store(&error) => {
                         self.outcome.not_changed += 1;
                         unchanged.push(path.to_owned());
                         self.report(error);
                     }
-                    (_, "create") if self.cannot_hold(&error) => {
+                    (_, "create") if self.cannot_store(&error) => {
                         self.outcome.not_created += 1;
                         self.refused = Some(path.to_owned());
                         self.report(error);
@@ -265,7 +265,7 @@ impl BatchWriter {
     }
 
     /// Whether the cause is the node itself: its size, its ACL or its kind. Then the copy goes on.
-    fn cannot_hold(&self, error: &Error) -> bool {
+    fn cannot_store(&self, error: &Error) -> bool {
         match error.code() {
             Some(Code::InvalidAcl | Code::BadArguments | Code::Unimplemented) => true,
             _ => matches!(error, Error::Invalid { .. }) && !self.forbids_writes,

@@ -1,16 +1,16 @@
-//! How many steps a plan needs to advance the sequence counters on servers.
+//! How many increments a plan needs to advance the sequence counters on servers.
 
 use super::record::is_below;
 use super::step::{Step, Update};
 
 #[derive(Default)]
-pub(super) struct CounterSteps {
-    /// The current node and its ancestors, each with the steps that its counter is still behind.
+pub(super) struct CounterIncrements {
+    /// The current node and its ancestors, each with the amount by which its counter is still behind.
     open: Vec<(String, u32)>,
     pub(super) total: u64,
 }
 
-impl CounterSteps {
+impl CounterIncrements {
     pub(super) fn add(&mut self, step: &Step) {
         let (new, current) = match step {
             Step::Create(new) => (new, 0),
