@@ -212,12 +212,14 @@ fn help_of_lock_begins_with_an_example_and_has_the_details_after_the_options() {
 }
 
 #[test]
-fn help_of_lock_has_the_token_on_its_first_screen_and_names_the_page_of_limits() {
+fn help_of_lock_has_the_token_on_its_first_screen_and_leads_to_the_page_of_limits() {
     Terminal::new().shows(&format!(
         r"
         $ zkctl lock --help | fold -sw 80 | head -24 | grep -o ZKCTL_LOCK_TOKEN
         ZKCTL_LOCK_TOKEN
-        $ cd '{}' && head -1 $(zkctl lock --help | grep -o 'src/[a-z_/]*\.md')
+        $ zkctl lock --help | grep -o 'zkctl help jobs' | uniq
+        zkctl help jobs
+        $ cd '{}' && head -1 $(zkctl help jobs | grep -o 'src/[a-z_/]*\.md')
         # Jobs under zkctl
         ",
         env!("CARGO_MANIFEST_DIR")
@@ -225,16 +227,62 @@ fn help_of_lock_has_the_token_on_its_first_screen_and_names_the_page_of_limits()
 }
 
 #[test]
-fn help_of_cp_has_options_on_its_first_screen_and_names_the_page_of_directories() {
+fn help_of_cp_has_options_on_its_first_screen_and_leads_to_the_page_of_directories() {
     Terminal::new().shows(&format!(
         r"
         $ COLUMNS=80 zkctl cp --help | fold -sw 80 | head -24 | grep -o -e --recursive
         --recursive
-        $ cd '{}' && head -1 $(zkctl cp --help | grep -o 'src/[a-z_/]*\.md')
+        $ zkctl cp --help | grep -o 'zkctl help copying'
+        zkctl help copying
+        $ cd '{}' && head -1 $(zkctl help copying | grep -o 'src/[a-z_/]*\.md')
         # Directories under zkctl
         ",
         env!("CARGO_MANIFEST_DIR")
     ));
+}
+
+#[test]
+fn general_help_is_short_and_the_topics_have_the_rest() {
+    Terminal::new().shows(
+        r"
+        $ for command in '' lock elect; do test $(zkctl $command --help | wc -l) -le 90 || echo $command is long; done
+        $ zkctl --help | grep -c -e --cert-alias -e SIGUSR1
+        0
+        [1]
+        $ zkctl help options | grep -o -e '--cert-alias <' -e 'uses the ticket'
+        uses the ticket
+        --cert-alias <
+        $ zkctl help job-options | grep -o -e '--conflict-exit-code <' -e '--on-suspend <'
+        --conflict-exit-code <
+        --on-suspend <
+        $ zkctl help signals | grep -o SIGUSR1
+        SIGUSR1
+        $ zkctl -z $ZKCTL_CONNECT help profiles | grep -o 'profile.production'
+        profile.production
+        $ echo help signals | zkctl shell | grep -o SIGUSR1
+        SIGUSR1
+        $ zkctl man | grep -o -e SIGUSR1 -e in_doubt_paths
+        SIGUSR1
+        in_doubt_paths
+        $ zkctl help nothing 2>&1 | head -1
+        error: unrecognized subcommand 'nothing'
+        ",
+    );
+}
+
+#[test]
+fn each_topic_that_a_help_names_exists() {
+    Terminal::new().shows(
+        r#"
+        $ zkctl man $TMP/man1 && cat $TMP/man1/* | tr -d '\\' | grep -o 'zkctl help [a-z][a-z-]*' | sort -u >$TMP/lines
+        $ while read -r line; do $line >/dev/null </dev/null && echo "$line"; done <$TMP/lines
+        zkctl help copying
+        zkctl help export-format
+        zkctl help jobs
+        zkctl help profiles
+        zkctl help snapshots
+        "#,
+    );
 }
 
 #[test]

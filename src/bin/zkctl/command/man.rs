@@ -6,8 +6,11 @@ use clap_mangen::Man as Page;
 use crate::args;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::text::help::topics;
 
 /// Write the manual pages: zkctl(1), and one for each command, such as zkctl-get(1)
+///
+/// zkctl(1) also contains the topics of `zkctl help TOPIC`.
 ///
 /// To install them: zkctl man ~/.local/share/man/man1
 #[derive(Args, Debug)]
@@ -22,7 +25,7 @@ impl Man {
     }
 
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let definition = args::Args::command();
+        let definition = args::Args::command().after_long_help(topics::for_manual_page());
         let Some(directory) = self.directory else {
             let mut page = Vec::new();
             let rendered = Page::new(definition).render(&mut page);

@@ -238,7 +238,7 @@ Operations:
   status   check each server's health     owner    show who owns a lock or node
   config   list the ensemble's servers    reconfig change the ensemble's servers
   4lw      send a four-letter word        sync     let the server catch up
-  whoami   show who you are logged in as  bench    benchmark reads and writes
+  whoami   show your identities           bench    benchmark reads and writes
   serve    run a server for tests, without Java
 
 At the terminal:

@@ -50,20 +50,24 @@ pub(crate) struct ConnectionArgs {
     #[arg(short = 'z', long, global = true, value_name = "SERVERS")]
     pub(crate) connect: Option<String>,
 
-    /// Use the servers and options of this profile. Its credentials are sent only to its own
-    /// servers. `zkctl --help` shows how to define a profile
+    /// Use the servers and options of this profile
+    ///
+    /// Its credentials are sent only to its own servers. `zkctl help profiles` shows how to define
+    /// one.
     #[arg(long, global = true, value_name = "NAME", env = "ZKCTL_PROFILE", hide_env = true)]
     pub(crate) profile: Option<String>,
 
-    /// How long to wait for a connection and for each answer. Without this option, status and
-    /// 4lw wait 5s for the answers to their questions [default: 30s]
+    /// How long to wait for a connection and for each reply [default: 30s]
+    ///
+    /// Without this option, status and 4lw wait 5s for their replies.
     #[arg(long, global = true, value_name = "TIME", value_parser = duration, env = "ZKCTL_TIMEOUT", hide_env = true)]
     pub(crate) timeout: Option<Duration>,
 
-    /// The session timeout to ask for. The servers may grant a shorter or a longer one. A holder
-    /// that has died keeps its lock for the granted time. The default is 30s in scripts and in the
-    /// shell. It is also 30s when lock, elect, queue take, barrier, party, service, watch or ui
-    /// hold something or wait. Otherwise it is 10s
+    /// The session timeout to ask for, which is how long a dead holder keeps its lock
+    ///
+    /// The servers may grant a shorter or a longer one. The default is 30s in scripts, in the
+    /// shell, and when lock, elect, queue take, barrier, party, service, watch or ui hold something
+    /// or wait. Otherwise it is 10s.
     #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
     pub(crate) session_timeout: Option<Duration>,
 
@@ -73,20 +77,24 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "SIZE", value_parser = buffer_size, env = max_buffer::VARIABLE, hide_env = true)]
     pub(crate) max_buffer: Option<usize>,
 
-    /// Also use a server that is cut off from its ensemble. Such a server answers only reads. This
-    /// option does not prevent writes: see --no-writes
+    /// Also use a server that is cut off from its ensemble, and so serves only reads. To prevent
+    /// writes, use --no-writes instead
     #[arg(long, global = true)]
     pub(crate) read_only: bool,
 
-    /// Refuse every write, and the four-letter words that change a server. If zkctl runs a command,
-    /// it sets $ZKCTL_NO_WRITES for that command
+    /// Reject every write
+    ///
+    /// This includes the four-letter words that change a server. A command that zkctl runs gets
+    /// $ZKCTL_NO_WRITES.
     #[arg(long, global = true)]
     no_writes: bool,
 
-    /// Log in with the credentials in this file. Each line is one login: sasl:USER:PASSWORD,
-    /// kerberos or digest:USER:PASSWORD. kerberos uses the ticket from kinit. digest logs in as
-    /// addauth does, without SASL. Lines that begin with # are comments, and spaces at the end of a
-    /// line are dropped. The file may have up to 100 logins
+    /// Authenticate with the lines of this file: sasl:USER:PASSWORD, kerberos or
+    /// digest:USER:PASSWORD
+    ///
+    /// kerberos uses the ticket from kinit, and digest authenticates as addauth does, without SASL.
+    /// Lines that begin with # are comments, and spaces at the end of a line are dropped. The file
+    /// may have up to 100 credentials.
     #[arg(long, global = true, value_name = "FILE")]
     auth_file: Option<PathBuf>,
 
@@ -99,8 +107,8 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE")]
     client_configuration: Option<PathBuf>,
 
-    /// Log in with the password, Kerberos keytab or ticket that this JAAS file of a Java client
-    /// names
+    /// Authenticate with the password, Kerberos keytab or ticket that this JAAS file of a Java
+    /// client names
     #[arg(long, global = true, value_name = "FILE", env = "ZKCTL_JAAS", hide_env = true)]
     jaas: Option<PathBuf>,
 

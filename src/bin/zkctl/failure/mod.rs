@@ -109,7 +109,7 @@ impl Failure {
         self.exit_code()
     }
 
-    /// The exit codes are part of the interface: the help lists them.
+    /// The exit codes are part of the interface: `zkctl help exit-codes` lists them.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::BrokenPipe => 0,

@@ -29,12 +29,15 @@ use crate::text::help::GLOBAL;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = GLOBAL)]
 pub(crate) struct OutputArgs {
-    /// Print one JSON value per line, usually an object. `version` still prints text
+    /// Print one JSON value per line, usually an object
+    ///
+    /// `version` still prints text.
     #[arg(long, global = true)]
     json: bool,
 
-    /// Print each record by this template, such as '{path}\t{version}' for find or stat. A template
-    /// can name the fields that the command prints with --json
+    /// Print each record by this template, such as '{path}\t{version}' for find or stat
+    ///
+    /// A template can name the fields that the command prints with --json.
     #[arg(long, global = true, value_name = "TEMPLATE", conflicts_with = "json")]
     format: Option<Template>,
 
@@ -42,8 +45,7 @@ pub(crate) struct OutputArgs {
     #[arg(short = '0', long, global = true)]
     null: bool,
 
-    /// When to use colours. By default, zkctl uses them only on a terminal, and only if NO_COLOR is
-    /// not set
+    /// When to use colours. By default, zkctl uses them on a terminal, unless NO_COLOR is set
     #[arg(
         long,
         global = true,

@@ -17,8 +17,8 @@ use crate::text::escape::Stderr;
 
 #[derive(Args, Debug)]
 pub(crate) struct OutageArgs {
-    /// Do not report outages. By default, a wait without a deadline prints the cause on stderr
-    /// after 10s without a connection. It prints another line when the connection is back
+    /// Do not report outages. By default, a wait without a deadline reports on stderr when it has
+    /// had no connection for 10s, and when the connection is back
     #[arg(short, long)]
     quiet: bool,
 }

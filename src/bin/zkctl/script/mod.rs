@@ -13,20 +13,18 @@ use words::split;
 
 use crate::connection::secrets::without_secrets;
 use crate::failure::Failure;
-use crate::text::tips;
+use crate::text::{help, tips};
 
 /// The end of the help of the commands that read such lines.
 pub(crate) const SYNTAX: &str = "\
-Quotes, backslashes and comments work as in a Unix shell. There are no variables, and no $'...'. \
-JSON needs no quotes, and neither does a word such as it's.
+Quotes, backslashes and comments work as in a Unix shell, but there are no variables and no \
+$'...'. JSON needs no quotes, and neither does a word such as it's.
 
-zkctl refuses a line whose data would silently lose characters, as #ff0000 and C:\\data would. It \
-also refuses <FILE as data. Put such data in single quotes, or write @FILE for the content of a \
-file.
+zkctl rejects a line whose data would silently lose characters, as #ff0000 and C:\\data would, and \
+it rejects <FILE as data. Put such data in single quotes, or write @FILE for the content of a \
+file. A line has only one command, so rm rejects an unquoted ; && || | or > between its paths.
 
-A line has only one command. So rm refuses an unquoted ; && || | or > between its paths.
-
-A script is in UTF-8, or in UTF-16 with a byte order mark. It may have any kind of line end. A \
+A script is in UTF-8, or in UTF-16 with a byte order mark, and may have any kind of line end. A \
 line may have up to 128 MiB and 100,000 words.";
 
 /// Splits a line as a shell does.
@@ -49,6 +47,12 @@ impl<T: clap::Parser> Parser<T> {
     /// Returns the command, or the help that the words ask for.
     pub(crate) fn parse(&mut self, words: Vec<String>) -> Result<T, clap::Error> {
         let words = zkcli::long_options(words);
+        if let [command, topic] = words.as_slice()
+            && command == "help"
+            && let Some(help) = help::topics::help(topic, &self.definition)
+        {
+            return Err(help);
+        }
         let matches = self.definition.try_get_matches_from_mut(&words);
         let mut matches = matches
             .map_err(|error| tips::with_redirection_tip(without_secrets(error, &words), &words))?;

@@ -19,12 +19,12 @@ use crate::text::path_argument::LenientPath;
 /// children, r read, w write, a change the ACL. Examples: world:anyone:r, auth::cdrwa,
 /// digest:USER:HASH:rw, ip:10.0.0.0/8:r, sasl:USER:rw
 ///
-/// auth:: stands for the user who sets the entry, so it needs a login. The HASH of another user is
+/// auth:: stands for the user who sets the entry, so it needs credentials. The HASH of another user is
 /// the output of `printf %s USER:PASSWORD | openssl dgst -sha1 -binary | base64`. You keep access
 /// only if the new ACL includes you.
 ///
 /// Commas separate the entries. The name of a certificate may contain commas too: x509:CN=a,O=b:r.
-/// zkctl refuses an entry that could also be several entries with a typo. It does so in files too.
+/// zkctl rejects an entry that could also be several entries with a typo. It does so in files too.
 /// To restore a node that really had such an entry, pass --exact to `cp`, `mirror` or `import`.
 ///
 /// Only the super user may change /zookeeper/config. If another user runs -R on the root, zkctl

@@ -40,8 +40,8 @@ shows zkctl's own name for each command:
 addWatch prints changes while the next lines run. The option -w has no effect. Only `zkctl zkcli` \
 accepts -v -1.
 
-delete and deleteall refuse a path with an empty name, as in /app/$EMPTY. They also refuse an \
-absolute path with . or .. in it. deleteall also refuses the root of the servers. It refuses a \
+delete and deleteall reject a path with an empty name, as in /app/$EMPTY. They also reject an \
+absolute path with . or .. in it. deleteall also rejects the root of the servers, and a \
 relative path if the current node is the root.";
 
 /// Says what to do instead of a command of zkCli.sh that is unknown where it was used.
