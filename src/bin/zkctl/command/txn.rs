@@ -168,7 +168,7 @@ impl Operation {
             }
             Self::Create(create) if create.ephemeral && !context.is_line => {
                 return Err(Failure::usage(
-                    "the node of -e would be deleted at once; see `zkctl batch`",
+                    "the node of -e would be deleted immediately; see `zkctl batch`",
                 ));
             }
             Self::Create(create) => {

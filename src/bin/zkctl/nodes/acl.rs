@@ -27,7 +27,7 @@ impl AclList {
         }
         match self.0.iter().find(|entry| entry.id.is_empty() && entry.scheme != "auth") {
             Some(Acl { scheme, .. }) => Err(Failure::usage(format!(
-                "the {scheme} entry has an empty name, which no login has; write {scheme}:NAME:PERMISSIONS"
+                "the {scheme} entry has an empty name, which no user has; write {scheme}:NAME:PERMISSIONS"
             ))),
             None => Ok(()),
         }
