@@ -1,10 +1,10 @@
-//! The commands of `guide::tasks::zkctl`.
+//! The commands of zkctl's manual.
 
 use crate::terminal::Terminal;
 
 #[test]
 fn page_shows_what_happens() {
-    let page = include_str!("../../src/guide/tasks/zkctl.md");
+    let page = include_str!("../../src/bin/zkctl/manual/README.md");
     let blocks: Vec<_> = page.split("```console").skip(1).collect();
     assert!(!blocks.is_empty());
     let terminal = Terminal::new();

@@ -1,5 +1,5 @@
 //! Runs the commands of `lock`, `elect` and others, and ends their work before another client can get
-//! the lock. The page `zkctl_jobs.md` of the guide says which signal is sent when.
+//! the lock. `manual/zkctl_jobs.md` says which signal is sent when.
 //!
 //! | question | file |
 //! |---|---|
