@@ -74,7 +74,8 @@ fn each_member_is_printed_with_its_items() {
         "#,
     );
     drop(blocked);
-    bob.close().and(eve.close()).expect("left");
+    bob.close().expect("left");
+    eve.close().expect("left");
     eventually("ann has ended", LONG, || {
         zk.get_children("/f/claims").is_ok_and(|it| it.is_empty())
     });
@@ -105,7 +106,8 @@ fn path_of_a_partitioner_gets_a_hint_instead_of_nobody() -> Result<()> {
         ann	0x[..]
         ",
     );
-    share.release().and(member.leave())?;
+    share.release()?;
+    member.leave()?;
     terminal.shows(
         "
         $ zkctl lock --list /p; zkctl party list /p; zkctl owner /p 2>/dev/null

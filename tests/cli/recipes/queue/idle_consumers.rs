@@ -12,7 +12,7 @@ fn waiting_take_is_no_item_and_leaves_the_line_when_it_is_stopped() {
         Terminal::new().shows(&format!(
             r#"
             $ zkctl queue take {options} /q -- true >/dev/null 2>&1 & echo $! >$TMP/pid
-            $ n=0; until zkctl ls {line} 2>/dev/null | grep -q __idle__; do zkctl create -p {holds}/$(printf {item}%010d $((n++))) >/dev/null; zkctl queue put {options} /q held; done; echo $n >$TMP/count
+            $ n=0; until zkctl ls {line} 2>/dev/null | grep -q __idle__; do zkctl create -p {holds}/$(printf {item}%010d $n) >/dev/null; zkctl queue put {options} /q held; n=$((n + 1)); done; echo $n >$TMP/count
             $ zkctl queue list {options} --json /q | wc -l | diff $TMP/count -
             $ zkctl export -q / | grep -c '__idle__[0-9]'
             0
