@@ -85,7 +85,7 @@ fn cancel_and_close_end_a_wait_for_a_place_among_the_requests_in_flight() {
     let queue = LockingQueue::new(&client, "/queue").expect("legal");
     let consumer = queue.consumer(|_| Ok::<_, Error>(())).on_error(|_| {}).start();
     let consumer = consumer.expect("a thread");
-    eventually("it waits", patience(), || client.watch_count() == 2);
+    eventually("it waits", patience(), || client.watch_count() == 1);
     proxy.refuse();
     proxy.cut();
     eventually("disconnected", patience(), || !client.state().is_connected());

@@ -149,7 +149,7 @@ fn consumers_get_the_items_that_a_restore_brings_back() {
         thread::spawn(move || plain.take_timeout(long).map(|item| item.data)),
         thread::spawn(move || locking.get_timeout(long).map(|held| held.data().to_owned())),
     ];
-    await_watching(&client, 3);
+    await_watching(&client, 2);
     unseen(&[(&proxy, &client)], || backup.restore(server));
     for wait in waits {
         assert_eq!(wait.join().expect("no panic").expect("an item"), b"job");
