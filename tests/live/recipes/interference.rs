@@ -362,8 +362,13 @@ fn child_that_came_in_private_ends_a_wait_when_its_parent_may_be_read_again() {
     await_watching(&client, 4);
     let parents = ["/queue", "/locking/entries", "/semaphore", "/election"];
     parents.iter().for_each(|path| set_private(&ours, path, true));
-    Queue::new(&ours, "/queue").expect("legal").put("item").expect("ours");
-    LockingQueue::new(&ours, "/locking").expect("legal").put("item").expect("ours");
+    // The items must not inherit the private ACL.
+    Queue::new(&ours, "/queue").expect("legal").acl([Acl::open()]).put("item").expect("ours");
+    LockingQueue::new(&ours, "/locking")
+        .expect("legal")
+        .acl([Acl::open()])
+        .put("item")
+        .expect("ours");
     held.release().expect("held");
     let leads = Election::new(&ours, "/election").expect("legal").campaign().expect("free");
     parents.iter().for_each(|path| set_private(&ours, path, false));

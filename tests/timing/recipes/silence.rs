@@ -264,7 +264,7 @@ fn item_is_held_though_its_consumer_had_waited_through_a_silence() {
             LockingQueue::new(&client, "/queue").expect("legal"),
         );
         let waiting = thread::spawn(move || queue.get_timeout(patience()));
-        await_watching(&client, 2);
+        await_watching(&client, 1);
         proxy.hold_both();
         // By the client's own clock, some time before the servers give the session up.
         session.wait_lost(patience()).expect("silence");

@@ -267,13 +267,14 @@ fn lost_answers_do_not_have_an_item_worked_on_twice() {
     queue.put("0").expect("put");
     queue.get().expect("there").consume().expect("held");
     for lost in [op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, op::MULTI] {
-        locking(&env.client()).put_many(["1", "2"]).expect("put");
-        let caught = proxy.caught().len();
-        proxy.drop_reply_to(lost);
         // A new handle has no cached names, so it lists the items.
         let (consumer, heard, complaints) = start(&locking(&client), ErrorMode::Requeue);
+        // It sends `getChildren` only after a wait.
+        eventually("it waits", patience(), || client.watch_count() == 1);
+        let caught = proxy.caught().len();
+        proxy.drop_reply_to(lost);
+        locking(&env.client()).put_many(["1", "2"]).expect("put");
         assert_eq!([next(&heard), next(&heard)], ["1", "2"]);
-        // It may send `getChildren` only when it begins to wait for more items.
         proxy.wait_caught(caught + 1);
         await_children(&env, "/a/queue/entries", 0);
         consumer.close().expect("done");
@@ -464,7 +465,7 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
     let (consumer, heard, _complaints) = start(&queue, ErrorMode::Requeue);
     assert_eq!(next(&heard), "0");
     await_children(&env, "/a/queue/entries", 0);
-    eventually("it waits", patience(), || client.watch_count() == 2);
+    eventually("it waits", patience(), || client.watch_count() == 1);
     proxy.reset_counts();
     thread::sleep(ms(300));
     assert_eq!(proxy.counts().to_server.requests(), 0);
@@ -473,7 +474,7 @@ fn consumer_costs_four_round_trips_an_item_that_is_held_and_none_while_it_waits(
         next(&heard);
     }
     await_children(&env, "/a/queue/entries", 0);
-    eventually("it waits", patience(), || client.watch_count() == 2);
+    eventually("it waits", patience(), || client.watch_count() == 1);
     let requests = proxy.counts().to_server.requests();
     figure("consumer: requests for 20 items", requests);
     // A sync, two lists, a read, a hold, a consumption; and about the wait two lists, twice, and a

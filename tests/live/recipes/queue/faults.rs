@@ -154,7 +154,7 @@ fn waits_go_on_in_the_next_session() {
             }
         }),
     ];
-    eventually("all wait", patience(), || client.watch_count() == 5);
+    eventually("all wait", patience(), || client.watch_count() == 4);
     expire(&proxy, env.chroot.server(), &session);
     eventually("a new session", patience(), || {
         client.session().is_ok_and(|next| next.id() != session.id())

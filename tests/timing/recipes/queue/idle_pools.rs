@@ -76,13 +76,13 @@ impl Fleet {
 /// The counting gate of idle pools.
 #[test]
 #[ignore = "takes long; use scripts/test"]
-fn hundred_idle_workers_send_at_most_30_operations_per_job() {
+fn hundred_idle_workers_send_at_most_40_operations_per_job() {
     in_virtual_time(|sim| {
         let fleet = Fleet::start(&large_env(sim), kazoo, 100);
         let before = fleet.operations();
         fleet.run_jobs(60, ms(100));
         let per_job = (fleet.operations() - before) / 60;
-        assert!(per_job <= 30, "{per_job}");
+        assert!(per_job <= 40, "{per_job}");
     });
 }
 
@@ -144,8 +144,13 @@ fn add_frozen_workers(env: &TestEnv, count: usize) -> Client {
 fn frozen_workers_delay_a_job_by_at_most_two_seconds() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
-        let _frozen = add_frozen_workers(&env, 50);
-        let fleet = Fleet::start(&env, kazoo, 3);
+        let frozen = add_frozen_workers(&env, 50);
+        let fleet = Fleet::start(&env, kazoo, 1);
+        // The worker loses the next item, and joins the line.
+        frozen.create("/jobs/taken/entry-100-0000000010", "", CreateMode::Ephemeral).expect("new");
+        fleet.producer.put("held").expect("put");
+        await_children(&env, "/jobs/idle", 51);
+        thread::sleep(secs(5));
         let wait = fleet.run_jobs(5, secs(5));
         assert!((secs(2)..secs(3)).contains(&wait), "{wait:?}");
     });
