@@ -359,7 +359,7 @@ fn child_that_came_in_private_ends_a_wait_when_its_parent_may_be_read_again() {
         thread::spawn(move || semaphore.acquire_timeout(long).map(drop)),
         thread::spawn(move || observer.recv_timeout(long).map(drop)),
     ];
-    await_watching(&client, 4);
+    await_watching(&client, 5);
     let parents = ["/queue", "/locking/entries", "/semaphore", "/election"];
     parents.iter().for_each(|path| set_private(&ours, path, true));
     // The items must not inherit the private ACL.

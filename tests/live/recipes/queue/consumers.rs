@@ -92,7 +92,7 @@ fn items_are_worked_on_in_order_and_taken_out_then() {
     assert_eq!([next(&heard), next(&heard), next(&heard)], ["0", "1", "2"]);
     await_children(&env, "/a/queue/entries", 0);
     // It waits for more, and asks nothing meanwhile.
-    eventually("it waits", patience(), || client.watch_count() == 2);
+    eventually("it waits", patience(), || client.watch_count() == 1);
     // A cancel of the queue's is none of its business.
     queue.cancel();
     locking(&env.client()).put("3").expect("put");
@@ -245,7 +245,7 @@ fn consumer_continues_in_the_next_session_and_reports_an_item_that_it_lost() {
     go.send(()).expect("waits");
     await_children(&env, "/a/queue/entries", 0);
     // And while it only waits.
-    eventually("it waits", patience(), || client.watch_count() == 2);
+    eventually("it waits", patience(), || client.watch_count() == 1);
     let again = client.session_id();
     proxy.cut();
     other.put("2").expect("put");
