@@ -164,3 +164,17 @@ fn inherited_acl_gives_way_to_a_protected_target_and_a_named_acl_stays() {
         assert_eq!(ops.get_acl(&letter).expect("there").0, acl(wanted));
     }
 }
+
+#[test]
+fn first_consumer_needs_no_admin_and_a_producer_has_protected_its_holds() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa worker=cdrw");
+    let take = || queue(&user(&env, "worker"), "/jobs").get()?.consume();
+    queue(&ops, "/jobs").put_many(["1", "2"]).expect("put");
+    take().expect("allowed");
+    assert!(env.client().get_children("/jobs/taken").is_err());
+
+    // The producers of 0.3.0 leave that node to the first consumer.
+    ops.delete("/jobs/taken", Version::Any).expect("empty");
+    take().expect("allowed");
+}
