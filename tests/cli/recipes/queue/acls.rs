@@ -62,3 +62,17 @@ fn take_says_why_a_failed_item_stays_first() {
         ",
     );
 }
+
+#[test]
+fn worker_without_admin_requeues_and_moves_items_if_it_names_the_acl() {
+    with_protected_queue("cdrw").shows(
+        "
+        $ zkctl --auth-file $TMP/ops queue put /jobs bad good; zkctl --auth-file $TMP/app queue take --acl $(cat $TMP/acl) /jobs -- false
+        [1]
+        $ zkctl --auth-file $TMP/app queue move --acl $(cat $TMP/acl) --max 1 /jobs /dead
+        /jobs/entries/entry-100-0000000002
+        $ zkctl queue take -n /dead 2>/dev/null || zkctl --auth-file $TMP/ops queue take -n /dead
+        good
+        ",
+    );
+}
