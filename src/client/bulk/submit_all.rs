@@ -19,7 +19,6 @@ use crate::client::call::unread_writes::report_unread_failure;
 use crate::client::call::{Call, CallLabel, CallProgress};
 use crate::client::op::sealed::{Answer, Encode};
 use crate::client::op::{self, Encoded, Operation};
-use crate::client::short_path::ShortPath;
 use crate::client::{Client, Scope};
 use crate::error::{At, Error, Result};
 use crate::io::handoff::completion::Completion;
@@ -354,7 +353,7 @@ type UnqueuedBatch<M> = (Error, Vec<SubmittedOp<M>>);
 struct SubmittedOp<M> {
     op: OpCode,
     decode_state: M,
-    path: ShortPath,
+    path: Box<str>,
 }
 
 impl<M> SubmittedOp<M> {

@@ -1,7 +1,6 @@
 //! Reports the failures of writes whose results the program has dropped.
 
 use crate::client::call::outcome::failure_to_error;
-use crate::client::short_path::ShortPath;
 use crate::error::{At, Error};
 use crate::io::handoff::event::Event;
 use crate::io::shared::Shared;
@@ -9,7 +8,7 @@ use crate::proto::opcode::OpCode;
 use crate::session::Outcome;
 
 /// Reports the failure, if any, of a write whose outcome nobody reads.
-pub(super) fn check_write(outcome: &Outcome, op: Option<OpCode>, path: ShortPath, shared: &Shared) {
+pub(super) fn check_write(outcome: &Outcome, op: Option<OpCode>, path: Box<str>, shared: &Shared) {
     let op = if let Outcome::Reply(reply) = outcome { Some(reply.op) } else { op };
     let at = || At::new("submit", path);
     if let Some(failure) = outcome.failure() {
