@@ -18,10 +18,10 @@ use crate::world::{Shared, millis, secs};
 /// The number of rounds that are compared with other rounds.
 const WINDOW: usize = 30;
 
-/// Enough to fill the slowest pool of buffers.
+/// Enough for the client's own queues and tables to reach their full size.
 const MAX_ROUNDS: usize = 3_000;
 
-/// More than the pools of all threads of a process can hold.
+/// More than those queues and tables of a process can hold.
 const MAX_GROWTH: usize = 1_500_000;
 
 /// What a process does in each round.
