@@ -30,7 +30,7 @@ impl Client {
     /// Up to the call timeout.
     #[doc(alias("zoo_add_auth", "addAuthInfo"))]
     pub fn add_auth(&self, scheme: impl Into<String>, credential: impl Into<Secret>) -> Result<()> {
-        let slot = Slot::take();
+        let slot = Slot::new();
         let completion = |_| Completion::slot(&slot);
         let scheme = scheme.into();
         let deadline = self.queue_auth(scheme.clone(), credential.into(), false, completion)?;

@@ -266,7 +266,7 @@ impl<T: Send + 'static> Progress<T> {
             match step {
                 ChainStep::Again | ChainStep::Synced => step = self.restart(),
                 ChainStep::AfterSync(next) => {
-                    self.sync = Some(self.submit(op::Sync::new("/"), &Slot::take(), call)?.0);
+                    self.sync = Some(self.submit(op::Sync::new("/"), &Slot::new(), call)?.0);
                     self.is_synced = true;
                     step = *next;
                 }
@@ -293,7 +293,7 @@ impl<T: Send + 'static> Progress<T> {
         then: impl FnOnce(Result<O::Reply>) -> Result<ChainStep<T>> + Send + 'static,
         call: Option<&Call<'_>>,
     ) -> Result<(Request<T>, WatchKey)> {
-        let slot = Slot::take();
+        let slot = Slot::new();
         // Register first, so that the signal is always called on arrival and sees the connection.
         slot.is_done_for(&(self.signal.clone() as TaskRef));
         let (reply, armed) = self.submit(read, &slot, call)?;

@@ -60,7 +60,7 @@ impl Codec {
 
 /// Passes an outcome through a slot within one thread. Returns true if the outcome arrived.
 pub fn hand_off() -> bool {
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let sent = completion.claim();
     let reply = Reply { op: OpCode::Sync, code: 0, zxid: 1, body: Body::borrowed(&[]) };

@@ -264,7 +264,7 @@ impl Client {
                 return Err((why, submitted));
             }
         };
-        let mut slot = Slot::take();
+        let mut slot = Slot::new();
         slot.is_pending = true;
         slot.lasting_effect = call.lasting_effect(false);
         let count = u32::try_from(submitted.len()).unwrap_or(u32::MAX);
@@ -294,7 +294,7 @@ impl Client {
         if self.scope.pipeline.is_none() {
             return;
         }
-        let slot = Slot::take();
+        let slot = Slot::new();
         let token = Completion::slot(&slot);
         let encoded = Encoded::without_watch(OpCode::Ping);
         let _ = slot.abandon();

@@ -7,7 +7,6 @@
 
 pub(crate) use std::sync::{Arc, atomic};
 pub(crate) use std::thread;
-pub(crate) use std::thread_local;
 pub(crate) use std::time::Instant;
 
 pub(crate) use parking_lot::{Mutex, MutexGuard};

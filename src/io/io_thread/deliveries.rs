@@ -195,7 +195,7 @@ mod tests {
         ));
         let mut deliveries = Deliveries::new(shared.clone());
         let (sender, queue) = watch_events();
-        let slot = Slot::take();
+        let slot = Slot::new();
         let completion = Completion::slot(&slot);
         assert!(shared.in_flight_limit.try_acquire(1, 10));
 

@@ -193,7 +193,7 @@ impl Fixture {
 
     /// Queues a request of `len` bytes as a caller does.
     fn submit(&self, len: usize) -> Slot {
-        let slot = Slot::take();
+        let slot = Slot::new();
         let submit = self.submit_of(Completion::slot(&slot), len, None);
         self.shared.command(Command::Submit(submit)).unwrap();
         slot
@@ -201,7 +201,7 @@ impl Fixture {
 
     /// Queues a request as a recipe does.
     fn always_waiting(&self) -> Slot {
-        let slot = Slot::take();
+        let slot = Slot::new();
         let submit = self.submit_of(Completion::slot(&slot), 5, None);
         self.shared.command(Command::Submit(waiting_always(submit))).unwrap();
         slot
@@ -213,7 +213,7 @@ impl Fixture {
     }
 
     fn watch_by(&self, id: u64, sink: Sink) -> Slot {
-        let slot = Slot::take();
+        let slot = Slot::new();
         let path = "/a".into();
         let kind = WatchKind::Data;
         let arming = Arming { path, kind, id: WatchId(id), sink };
@@ -228,7 +228,7 @@ impl Fixture {
 
     fn auth(&self, is_kept: bool) -> Slot {
         assert!(self.shared.in_flight_limit.try_acquire(1, 0), "there is a permit");
-        let slot = Slot::take();
+        let slot = Slot::new();
         let scheme = "digest".into();
         let credential = b"a:b".to_vec().into();
         let token = Completion::slot(&slot);
@@ -445,7 +445,7 @@ fn waiting_always(mut submit: Submit) -> Submit {
 
 /// Queues a background request that is to be sent after `delay`.
 fn postpone(fixture: &Fixture, delay: Duration) -> Slot {
-    let slot = Slot::take();
+    let slot = Slot::new();
     let submit = fixture.submit_of(Completion::slot(&slot), 5, None);
     let submit = waiting_always(submit);
     fixture.shared.in_flight_limit.release(1, submit.request.frame.len());
@@ -565,7 +565,7 @@ fn events_reach_a_handle_and_nothing_else_does() {
     let path = "/a".into();
     let kind = WatchKind::Data;
     let arming = Arming { path, kind, id: WatchId(1), sink: Sink::Handle(sender) };
-    let slot = Slot::take();
+    let slot = Slot::new();
     let submit = fixture.submit_of(Completion::slot(&slot), 5, Some(Change::Arm(arming)));
     fixture.shared.command(Command::Submit(submit)).unwrap();
     fixture.iterate();

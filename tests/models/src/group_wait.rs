@@ -33,7 +33,7 @@ fn no_wake_up_is_missed() {
     open(&group);
     let (callers, completions): (Vec<_>, Vec<_>) = [1, 2]
         .map(|reply| {
-            let slot = Slot::take();
+            let slot = Slot::new();
             let completion = Completion::slot(&slot);
             let group = group.clone();
             (thread::spawn(move || wait_for(&slot, &group, reply)), (completion, reply))
@@ -55,7 +55,7 @@ fn opens_or_closes(starts_open: bool) {
     }
     let (callers, completions): (Vec<_>, Vec<_>) = [1, 2]
         .map(|reply| {
-            let slot = Slot::take();
+            let slot = Slot::new();
             let completion = Completion::slot(&slot);
             let group = group.clone();
             (thread::spawn(move || wait_for(&slot, &group, reply)), (completion, reply))

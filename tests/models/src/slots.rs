@@ -40,7 +40,7 @@ fn answer(completion: Completion, reply: u32) -> bool {
 
 fn waits<T: 'static>(end: fn(Completion) -> T) {
     let group = GroupWait::default();
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || drop(end(completion)));
     match slot.wait_until(None, Instant::now(), &group, || true) {
@@ -61,7 +61,7 @@ fn abandon(slot: &Slot) -> Result<bool, u32> {
 }
 
 fn reply_races_abandon() {
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || {
         let claimed = completion.claim();
@@ -81,7 +81,7 @@ fn reply_races_abandon() {
 /// The connection was lost before the request was sent, and the request is sent on the next
 /// connection.
 fn resend_races_abandon() {
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || {
         let was_claimed = completion.claim() && completion.unclaim() && completion.claim();
@@ -96,7 +96,7 @@ fn resend_races_abandon() {
 fn reply_races_deadline() {
     let group = GroupWait::default();
     let deadline = Instant::now() + Duration::from_millis(10);
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let io = thread::spawn(move || answer(completion, 1));
     clock::tick();
@@ -110,12 +110,12 @@ fn reply_races_deadline() {
 
 fn late_reply_races_next_call() {
     let group = GroupWait::default();
-    let first = Slot::take();
+    let first = Slot::new();
     let late = Completion::slot(&first);
     let one = thread::spawn(move || answer(late, 1));
     let first_received = abandon(&first).is_err();
     drop(first);
-    let second = Slot::take();
+    let second = Slot::new();
     let completion = Completion::slot(&second);
     // The second reply races with the first reply. The two calls must not share a slot entry.
     let two = thread::spawn(move || answer(completion, 2));
@@ -130,7 +130,7 @@ fn late_reply_races_next_call() {
 fn calls_twice() {
     let group = GroupWait::default();
     for reply in 1..=2 {
-        let slot = Slot::take();
+        let slot = Slot::new();
         let completion = Completion::slot(&slot);
         let io = thread::spawn(move || answer(completion, reply));
         match slot.wait_until(None, Instant::now(), &group, || true) {
@@ -145,7 +145,7 @@ fn calls_twice() {
 }
 
 fn call_moves_to_other_thread() {
-    let slot = Slot::take();
+    let slot = Slot::new();
     let completion = Completion::slot(&slot);
     let limit = Instant::now() + Duration::from_millis(10);
     let first = thread::spawn(move || {

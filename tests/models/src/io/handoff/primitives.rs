@@ -6,17 +6,6 @@ pub(crate) use loom::sync::{Arc, atomic};
 
 pub(crate) use self::clock::Instant;
 
-/// Accepts the `const` syntax of std's `thread_local!`. Loom creates the value on first use.
-macro_rules! const_thread_local {
-    ($(#[$doc:meta])* static $name:ident: $of:ty = const $first:block;) => {
-        loom::thread_local! {
-            $(#[$doc])*
-            static $name: $of = $first;
-        }
-    };
-}
-pub(crate) use const_thread_local as thread_local;
-
 pub(crate) mod thread {
     use std::sync::{Arc, Mutex};
     use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::{Result, callgrind, steps, strace, work};
 
 /// The works whose allocations and requests are counted, with the number of calls. A block of the
-/// command queue has 31 entries and a slab has 32, so the numbers are multiples of these.
+/// command queue has 31 entries, so the numbers are multiples of that.
 const COUNTED: [(&str, u64); 7] = [
     ("get", 1_984),
     ("set", 1_984),

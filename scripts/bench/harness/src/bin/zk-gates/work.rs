@@ -73,8 +73,7 @@ impl Work {
             Self::Callback => times(calls, || {
                 zk.submit_with(get(), |_| meet())?;
                 meet();
-                // The IO thread may still hold the callback's slot, and the next call would then
-                // not reuse the slab. After the next reply it has dropped the slot.
+                // After the next reply, the IO thread has finished with the callback.
                 zk.exists(NODE)
             }),
             Self::PipeGet(window) => pipe(window, calls, || zk.submit(get())),
