@@ -259,7 +259,7 @@ impl Client {
             Ok(epoch) => epoch,
             Err(why) => {
                 for SubmittedOp { path, .. } in &submitted {
-                    call.report_unqueued(self, O::NAME, &path.to_string(), why.clone());
+                    call.report_unqueued(self, O::NAME, path, why.clone());
                 }
                 return Err((why, submitted));
             }
@@ -276,8 +276,7 @@ impl Client {
             return Err((self.ended_error(O::NAME, &path), submitted));
         }
         let reports = self.shared().monitor.as_ref().map(|monitor| {
-            let begin =
-                |it: &SubmittedOp<_>| RequestReport::begin(monitor, O::NAME, &it.path.to_string());
+            let begin = |it: &SubmittedOp<_>| RequestReport::begin(monitor, O::NAME, &it.path);
             submitted.iter().map(begin).collect::<Vec<_>>()
         });
         let decoder = move |waited, scope: &Scope| {
