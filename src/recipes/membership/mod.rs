@@ -36,7 +36,7 @@
 //! That the list is exact at every moment. A process that has died is listed until its session
 //! expires. A process that is disconnected may be listed or not, and cannot know which.
 //!
-//! # Layout
+//! # Node layout
 //!
 //! | type | node | data | who else reads it |
 //! |---|---|---|---|
