@@ -108,3 +108,26 @@ fn consumes_that_wait_for_one_counter_do_not_poll() {
         assert_eq!(counter.get().expect("read"), THREADS as i64);
     });
 }
+
+/// Returns how often a pool lists the holds for 600 short jobs that add to one counter.
+fn listings_of_a_counting_pool(sim: Sim, threads: usize) -> u64 {
+    let env = with_jobs(sim, &[("job", 600)]);
+    let client = env.client();
+    let counter = Counter::<i64>::new(&client, "/done").expect("legal");
+    let pool =
+        queues(&client)[0].consumer_pool(threads, move |item| item.add_to_counter(&counter, 1));
+    let _pool = pool.start().expect("threads");
+    let done = Counter::<i64>::new(&env.client(), "/done").expect("legal");
+    sim.eventually("all jobs are counted", HOUR, || done.get().expect("read") == 600);
+    // Each search begins with a `sync`.
+    client.stats().operations["sync"].ok
+}
+
+#[test]
+#[ignore = "takes long; use scripts/test"]
+fn large_pool_fetches_for_many_threads_at_once_while_its_consumes_queue_up() {
+    in_virtual_time(|sim| {
+        let listings = listings_of_a_counting_pool(sim, 200);
+        assert!(listings <= 40, "{listings}");
+    });
+}
