@@ -4,9 +4,9 @@ use std::ops::Deref;
 
 /// A path argument that may have empty names: `/a/` and `/a//b` mean `/a` and `/a/b`.
 ///
-/// Such a name often comes from a variable without a value, so it is refused in a path of any other
+/// Such a name often comes from a variable without a value, so it is rejected in a path of any other
 /// type. This type is for the commands that only read, and for those that write only nodes of their
-/// own, such as `lock`, where a refusal would stop working jobs. `find` does not use it, because
+/// own, such as `lock`, where an error would stop working jobs. `find` does not use it, because
 /// what it prints is often deleted next.
 #[derive(Clone, Debug)]
 pub(crate) struct LenientPath(pub(crate) String);
