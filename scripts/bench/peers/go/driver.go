@@ -66,9 +66,9 @@ func check(value, wanted int) {
 	}
 }
 
-func connect(sessionTimeout time.Duration) *zk.Conn {
+func connect() *zk.Conn {
 	silent := zk.WithLogger(log.New(io.Discard, "", 0))
-	conn, _, err := zk.Connect(strings.Split(address, ","), sessionTimeout, silent)
+	conn, _, err := zk.Connect(strings.Split(address, ","), 30*time.Second, silent)
 	succeed(err)
 	return conn
 }
@@ -147,7 +147,7 @@ var (
 // contender checks the exclusion as `Exclusion` in src/checks.rs does.
 func contender(conn *zk.Conn) func() {
 	if work == "lock-sessions" {
-		conn = connect(30 * time.Second)
+		conn = connect()
 	}
 	lock := zk.NewLock(conn, "/zk-bench-lock", open)
 	return func() {
@@ -256,25 +256,10 @@ func walk(conn *zk.Conn, path string, inFlight chan struct{}) int {
 	return 1 + int(count.Load())
 }
 
-// keepWriting is one writer of the work "failover"; see src/failover.rs.
-func keepWriting(writer int) {
-	conn := connect(time.Duration(size) * time.Second)
-	for ; ; time.Sleep(50 * time.Millisecond) {
-		if _, err := conn.Set("/zk-bench-failover", []byte("x"), -1); err == nil {
-			fmt.Println("wrote", writer, conn.SessionID())
-		}
-	}
-}
-
 func main() {
 	address, work = os.Args[2], os.Args[3]
 	n, size = must(strconv.Atoi(os.Args[4])), must(strconv.Atoi(os.Args[6]))
-	if work == "failover" {
-		go together(n, keepWriting)
-		must(io.Copy(io.Discard, input))
-		return
-	}
-	conn := connect(30 * time.Second)
+	conn := connect()
 	defer conn.Close()
 	read(conn, "/zk-bench-100", 100)
 	if prepare := repeatedCall(conn); prepare != nil {

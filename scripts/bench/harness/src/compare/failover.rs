@@ -25,12 +25,11 @@ const ROUNDS: usize = 3;
 const PAGE: &str = "FAILOVER.md";
 
 /// The heading, the client and the work of each column.
-const COLUMNS: [(&str, &str, &str); 6] = [
+const COLUMNS: [(&str, &str, &str); 5] = [
     ("this crate, holding a lock", "ours", "failover-holding"),
     ("this crate", "ours", "failover"),
     ("zookeeper-client", "kezhuw-ct", "failover"),
     ("Java", "java", "failover"),
-    ("Go", "go", "failover"),
     ("Kazoo", "kazoo", "failover"),
 ];
 
