@@ -2,6 +2,8 @@
 
 use std::env;
 
+use zookeeper_blocking::Phrase;
+
 /// Whether reads are merged.
 pub(crate) fn merges_reads() -> bool {
     env::var_os("ZOO_MERGE_READS").is_none_or(|value| value != "0")
@@ -29,13 +31,12 @@ pub(crate) fn server_max_buffer() -> Result<usize, String> {
 /// If the message advises a setting of the Rust library, returns it with the variable in that
 /// setting's place.
 pub(crate) fn with_variable_name(message: &str) -> Option<String> {
-    let (setting, variable) = ADVICE.iter().find(|(setting, _)| message.contains(setting))?;
+    let advice = [
+        (format!("Raise {}", Phrase::MaxRequest), "Raise ZOO_JUTE_MAXBUFFER"),
+        (format!("see {}", Phrase::CaOnly), "set ZOO_VERIFY_HOSTNAME=0"),
+    ];
+    let (setting, variable) = advice.iter().find(|(setting, _)| message.contains(setting))?;
     Some(message.replace(setting, variable))
 }
 
 const MAX_BUFFER: &str = "ZOO_JUTE_MAXBUFFER";
-
-const ADVICE: &[(&str, &str)] = &[
-    ("Raise the client's `max_request`", "Raise ZOO_JUTE_MAXBUFFER"),
-    ("see `Verify::CaOnly`", "set ZOO_VERIFY_HOSTNAME=0"),
-];
