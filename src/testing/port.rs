@@ -4,12 +4,14 @@
 //! programs. `std` cannot make such a socket. `rustix` does so through libc, where the simulator
 //! sees the calls.
 
-use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
+use std::{io, thread};
 
 use mio::net::TcpListener;
 use mio::{Interest, Registry, Token};
 use rustix::fd::OwnedFd;
+use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, Shutdown, SocketType, sockopt};
 
 use super::link::Route;
@@ -18,6 +20,8 @@ use super::link::Route;
 const CAN_RESERVE: bool = cfg!(any(target_os = "linux", windows));
 /// The backlog of mio's listeners.
 const BACKLOG: i32 = 128;
+/// Bounds the wait for a port that another program has taken to about 0.2 s.
+const MAX_BIND_RETRIES: u32 = 200;
 
 pub(super) struct Port {
     pub(super) route: Route,
@@ -98,7 +102,14 @@ fn reserve(address: SocketAddr) -> io::Result<OwnedFd> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = private_socket(family)?;
     share_port(&socket, true)?;
-    net::bind(&socket, &address)?;
+    // Under Wine, a closed listener keeps its port until its cancelled poll has completed.
+    let mut retries = if cfg!(windows) { 0..MAX_BIND_RETRIES } else { 0..0 };
+    while let Err(error) = net::bind(&socket, &address) {
+        if error != Errno::ADDRINUSE || retries.next().is_none() {
+            return Err(error.into());
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
     share_port(&socket, false)?;
     Ok(socket)
 }
