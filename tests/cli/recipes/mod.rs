@@ -7,6 +7,7 @@ mod formats;
 mod layouts;
 mod lock;
 mod membership;
+mod missing_paths;
 mod queue;
 mod refusals;
 mod shards;
