@@ -120,6 +120,27 @@ fn quotas_are_set_and_removed() {
 
 #[test]
 #[ignore = "needs Apache's server; use scripts/test"]
+fn half_of_a_quota_is_completed_or_removed() {
+    let server = Server::with(&Options::new().flag("-Dzookeeper.enforceQuota=true"));
+    for half in ["limits", "stats"] {
+        let create_half =
+            format!("zkctl create -p /zookeeper/quota/{half}/zookeeper_{half} count=9,bytes=9");
+        Terminal::on(server.connect_string()).shows(&format!(
+            "
+            $ zkctl set -c /{half}/old ''; {create_half} >/dev/null; zkctl quota set /{half} -N 3
+            $ for name in a b; do zkctl create /{half}/$name 2>/dev/null; done; zkctl ls /{half} | xargs
+            /{half}/a
+            a old
+            $ zkctl quota rm /{half}; {create_half} >/dev/null; zkctl quota rm /{half}
+            $ zkctl ls /zookeeper/quota; zkctl quota rm /{half}
+            [1]
+            "
+        ));
+    }
+}
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
 fn each_way_to_log_in_is_in_the_help_and_works() {
     let server = Server::with(&Options::new().mtls().sasl());
     let terminal = Terminal::on(format!("localhost:{}", server.port()));
