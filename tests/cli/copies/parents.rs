@@ -31,6 +31,36 @@ fn missing_parents_of_a_protected_node_inherit_the_acl_above_them() {
 }
 
 #[test]
+fn owner_can_delete_a_node_whose_new_parents_inherit_no_administrator() {
+    beside_safe(
+        "
+        $ zkctl create /t '' world:anyone:cr; $bob create -p /t/create/a/key x auth::cdrwa; $bob create -p /t/no-admin/a/key x auth::cdrw
+        /t
+        /t/create/a/key
+        /t/no-admin/a/key
+        $ $bob cp -q /safe/key /t/cp/a/key; $bob mirror -q /safe/key /t/mirror/a/key; $bob export /safe/key | $bob import -q - /t/import/a/key; $bob mv -q /safe/key /t/mv/a/key
+        $ for key in /t/{create,no-admin,cp,mirror,import,mv}/a/key; do $ann rm $key 2>/dev/null; echo $?; $bob rm $key ${key%/key}; echo $?; done | xargs
+        7 0 7 0 7 0 7 0 7 0 7 0
+        $ $ann create /t/create/other; $bob acl set /t/create auth::cdrwa
+        /t/create/other
+        ",
+    );
+}
+
+#[test]
+fn new_parents_that_inherit_an_administrator_get_no_other() {
+    beside_safe(
+        "
+        $ zkctl create /t '' world:anyone:cr,ip:10.0.0.1:a; $bob create -p /t/a/key x auth::cdrwa; zkctl acl get /t/a
+        /t
+        /t/a/key
+        world:anyone:cr
+        ip:10.0.0.1:a
+        ",
+    );
+}
+
+#[test]
 fn missing_chroot_of_a_protected_node_inherits_too() {
     beside_safe(
         "
