@@ -212,6 +212,9 @@ const IGNORED_KEYS: &[&str] = &[
     "zookeeper.sasl.client.allowReverseDnsLookup",
     "zookeeper.sasl.serverconfig",
     "zookeeper.ssl.authProvider",
+    "zookeeper.ssl.client.keyStore.password",
+    "zookeeper.ssl.client.keyStore.passwordPath",
+    "zookeeper.ssl.client.keyStore.type",
     "zookeeper.ssl.clientAuth",
     "zookeeper.ssl.clientHostnameVerification",
     "zookeeper.ssl.handshakeDetectionTimeoutMillis",
@@ -225,8 +228,8 @@ const IGNORED_KEYS: &[&str] = &[
     "zookeeper.ssl.trustStore.type",
 ];
 
-/// The settings for the connections between servers.
-const IGNORED_GROUPS: &[&str] = &["zookeeper.ssl.quorum."];
+/// The settings that only servers use, in lower case.
+const IGNORED_GROUPS: &[&str] = &["zookeeper.ssl.quorum.", "zookeeper.ssl.server.truststore."];
 
 #[cfg(test)]
 mod tests {

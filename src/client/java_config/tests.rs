@@ -183,6 +183,33 @@ fn own_tls_settings_stay_unless_the_properties_have_some() {
 }
 
 #[test]
+fn key_store_of_the_client_replaces_the_shared_one() {
+    let tls = |location: &str, shared_type: &str| {
+        let properties = format!(
+            "zookeeper.client.secure=true\nzookeeper.ssl.client.keyStore.location={location}\n\
+             zookeeper.ssl.client.keyStore.passwordPath=own.txt\nzookeeper.ssl.client.keyStore.type=JKS\n\
+             zookeeper.ssl.keyStore.location=shared.jks\nzookeeper.ssl.keyStore.passwordPath=shared.txt\n\
+             zookeeper.ssl.keyStore.type={shared_type}"
+        );
+        format!("{:?}", read(&properties, JAAS).unwrap().security_settings().0)
+    };
+    let own = tls("own.jks", "BCFKS");
+    assert!(own.contains("own.jks") && own.contains("own.txt") && !own.contains("shared"), "{own}");
+    let shared = tls("", "JKS");
+    assert!(shared.contains("shared.jks") && shared.contains("shared.txt"), "{shared}");
+    assert!(!shared.contains("own."), "{shared}");
+    assert!(refusal("zookeeper.ssl.client.keyStore.location=a").contains("secure is not set"));
+}
+
+#[test]
+fn trust_store_of_the_server_is_ignored() {
+    let properties = "zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location=ca.pem\n\
+        zookeeper.ssl.server.trustStore.location=clients.jks\nzookeeper.ssl.server.trustStore.type=JKS";
+    let tls = format!("{:?}", read(properties, JAAS).unwrap().security_settings().0);
+    assert!(tls.contains("ca.pem") && !tls.contains("clients.jks"), "{tls}");
+}
+
+#[test]
 fn names_of_kafka_mean_the_same() {
     let tls = |properties| format!("{:?}", read(properties, JAAS).unwrap().security_settings().0);
     let own = "zookeeper.client.secure=true\nzookeeper.ssl.trustStore.location=ca.pem\n\
