@@ -17,7 +17,7 @@ impl Stats {
     /// | `zookeeper_watches` | gauge | | [`watches`](Self::watches) |
     /// | `zookeeper_callbacks_waiting` | gauge | | [`callbacks_waiting`](Self::callbacks_waiting) |
     /// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | [`jobs`](Self::jobs) |
-    /// | `zookeeper_jobs_total` | counter | `outcome`: `succeeded`, `failed` or `dead` | [`jobs`](Self::jobs) |
+    /// | `zookeeper_jobs_total` | counter | `outcome`: `succeeded`, `failed` or `dead` | [`jobs`](Self::jobs). A job that fails three times and becomes a dead letter adds 3 to `failed` and 1 to `dead` |
     /// | `zookeeper_shards_owned` | gauge | | [`shards`](Self::shards) |
     /// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | [`shards`](Self::shards) |
     /// | `zookeeper_connects_total` | counter | | [`connects`](Self::connects) |
@@ -56,7 +56,11 @@ impl Stats {
                 page.write_sample(name, stats, &[], value(stats));
             }
         }
-        page.write_header("jobs_total", "counter", "Jobs that succeeded, failed or are dead.");
+        page.write_header(
+            "jobs_total",
+            "counter",
+            "Finished jobs, failed attempts and dead letters.",
+        );
         for stats in clients {
             for (outcome, count) in stats.jobs.by_outcome() {
                 page.write_sample("jobs_total", stats, &[("outcome", outcome.name())], count);

@@ -29,7 +29,7 @@ use crate::session::state::SessionState;
 /// | `zookeeper_recipe_wait_seconds` | histogram | `recipe` | how long a lock was awaited, acquired or not |
 /// | `zookeeper_recipe_hold_seconds` | histogram | `recipe` | how long a lock was held |
 /// | `zookeeper_jobs_running`, `zookeeper_jobs_parked` | gauge | | the consumers' [jobs](crate::JobStats) |
-/// | `zookeeper_jobs_total` | counter | `outcome` | [jobs](JobEvent) that succeeded, failed or are dead |
+/// | `zookeeper_jobs_total` | counter | `outcome` | [events of jobs](JobEvent). A job that fails three times and becomes a dead letter adds 3 to `failed` and 1 to `dead` |
 /// | `zookeeper_shards_owned` | gauge | | the [items](crate::ShardStats) that members of `Shards` own |
 /// | `zookeeper_shard_moves_total`, `zookeeper_shard_failures_total` | counter | | the moves and failures of those items |
 ///
@@ -146,7 +146,7 @@ fn describe() {
     describe_histogram!("zookeeper_recipe_hold_seconds", "Time for which a lock was held.");
     describe_gauge!("zookeeper_jobs_running", "Handlers of queue consumers that are running.");
     describe_gauge!("zookeeper_jobs_parked", "Jobs that are deferred or wait for a retry.");
-    describe_counter!("zookeeper_jobs_total", "Jobs that succeeded, failed or are dead.");
+    describe_counter!("zookeeper_jobs_total", "Finished jobs, failed attempts and dead letters.");
     describe_gauge!("zookeeper_shards_owned", "Items that members of a fleet own.");
     describe_counter!("zookeeper_shard_moves_total", "Items that have moved to a member.");
     describe_counter!("zookeeper_shard_failures_total", "Failures of the work on an item.");
