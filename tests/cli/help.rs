@@ -58,6 +58,21 @@ fn help_of_a_command_points_to_the_global_options_which_pages_and_completions_ha
 }
 
 #[test]
+fn topics_and_commands_are_completed_after_help() {
+    let terminal = Terminal::new();
+    std::fs::write(terminal.directory.join("bashrc"), COMPLETE).expect("our own directory");
+    terminal.shows(
+        "
+        $ . $TMP/bashrc; offer zkctl help exp
+        export-format
+        export
+        $ zkctl completions --static bash | grep -o export-format
+        export-format
+        ",
+    );
+}
+
+#[test]
 fn live_nodes_are_completed() {
     let terminal = Terminal::new();
     std::fs::write(terminal.directory.join("bashrc"), COMPLETE).expect("our own directory");

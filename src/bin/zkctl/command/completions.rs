@@ -5,6 +5,7 @@ use crate::args;
 use crate::completion::SHELLS;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::text::help::topics;
 
 /// Print a script for your shell that completes commands, options, and the paths of live nodes
 ///
@@ -25,7 +26,8 @@ impl Completions {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let mut script = Vec::new();
         if self.is_static {
-            clap_complete::generate(self.shell, &mut args::Args::definition(), NAME, &mut script);
+            let mut definition = topics::with_help_command(args::Args::definition());
+            clap_complete::generate(self.shell, &mut definition, NAME, &mut script);
         } else if let Some(shell) = SHELLS.completer(&self.shell.to_string()) {
             shell
                 .write_registration("COMPLETE", NAME, NAME, NAME, &mut script)

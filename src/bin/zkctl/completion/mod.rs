@@ -20,6 +20,7 @@ use crate::args::Args;
 use crate::connection::ConnectionArgs;
 use crate::script::mistakes::{Origin, is_lenient};
 use crate::text::escape::is_control;
+use crate::text::help::topics;
 use crate::text::path_argument::absolute_path;
 
 /// Answers a shell's request for completions and ends the process. Returns if there is no request.
@@ -40,7 +41,7 @@ fn definition() -> Command {
     // Hidden options are still offered once the user has typed the start of their name.
     let definition =
         Args::definition().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
-    with_nodes(definition, Origin::Script, move |typed| {
+    with_nodes(topics::with_help_command(definition), Origin::Script, move |typed| {
         // The options may be incomplete too.
         let words = words.iter().map(|word| PartialLine::new(word).word);
         let matches = Args::definition().ignore_errors(true).try_get_matches_from(words);

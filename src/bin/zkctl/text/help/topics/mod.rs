@@ -71,6 +71,18 @@ pub(crate) fn help(name: &str, zkctl: &Command) -> Option<clap::Error> {
     page.try_get_matches_from(["zkctl", "--help"]).err()
 }
 
+/// Adds `help` to the commands, for completions. zkctl itself handles that word outside of clap.
+pub(crate) fn with_help_command(zkctl: Command) -> Command {
+    let commands = zkctl.get_subcommands().filter(|it| !it.is_hide_set()).map(Command::get_name);
+    let names = Vec::from_iter(names().map(String::from).chain(commands.map(String::from)));
+    let help = Command::new("help").about("Print the help on a command or a topic");
+    zkctl.subcommand(help.arg(Arg::new("topic").value_parser(names)))
+}
+
+fn names() -> impl Iterator<Item = &'static str> {
+    TOPICS.iter().map(|topic| topic.name).chain([OPTIONS, JOB_OPTIONS])
+}
+
 /// Returns all topics for zkctl(1), except the options, which the manual pages list anyway.
 pub(crate) fn for_manual_page() -> String {
     let section = |Topic { name, text }: &Topic| format!("{}\n\n{text}", name.to_uppercase());
@@ -84,7 +96,7 @@ mod tests {
     #[test]
     fn each_topic_is_listed_and_hides_no_command() {
         let zkctl = crate::args::Args::definition();
-        for name in TOPICS.iter().map(|topic| topic.name).chain([OPTIONS, JOB_OPTIONS]) {
+        for name in names() {
             assert!(LIST.contains(&format!("  {name} ")), "the help does not list {name}");
             assert!(zkctl.find_subcommand(name).is_none(), "{name} is a command");
         }
