@@ -4,12 +4,18 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::thread;
 use std::time::Duration;
 
-use zookeeper_blocking::recipes::{DelayedLock, Lock, LockingQueue, NameStyle, Semaphore};
-use zookeeper_blocking::{Client, RecipeError, Result, Version};
+use zookeeper_blocking::recipes::lock::Hold;
+use zookeeper_blocking::recipes::queue::QueueKind;
+use zookeeper_blocking::recipes::{
+    DelayedLock, Lock, LockingQueue, NameStyle, Queue, Semaphore, Shards,
+};
+use zookeeper_blocking::{Client, CreateMode, RecipeError, Result, Version};
 
 use crate::support::server::Ward;
+use crate::support::wait::eventually;
 use crate::zkctl_files::terminal;
 
 /// The timeout of calls that succeed.
@@ -102,5 +108,105 @@ fn hold_with_a_marker_excludes_others_and_the_next_holder_deletes_the_marker() -
         assert_eq!(held.data(), b"held");
         assert!(!zk.get_children("/marked/taken")?.contains(&old_marker));
         held.consume()
+    })
+}
+
+/// The job has been delivered twice, and a consumer with dead letters has stopped during the second
+/// delivery.
+#[test]
+fn delivery_that_a_stop_has_taken_back_does_not_count() -> Result<()> {
+    with_stored_nodes("89b8f282", |zk| {
+        assert_eq!(LockingQueue::new(zk, "/stopped")?.get()?.delivery_count(), Some(2));
+        Ok(())
+    })
+}
+
+#[test]
+fn ids_with_the_same_spelling_in_their_names_stay_apart() -> Result<()> {
+    with_stored_nodes("89b8f282", |zk| {
+        let queue = Queue::new(zk, "/ids")?.kind(QueueKind::Id);
+        assert_eq!(queue.remove("a|b")?, 1);
+        for id in ["a/b", "a_b", "plain"] {
+            let item = queue.take()?;
+            assert_eq!(item.id.as_deref(), Some(id));
+            assert_eq!(item.data, format!("of {id}").as_bytes());
+        }
+        assert_eq!(queue.count()?, 0);
+        Ok(())
+    })
+}
+
+/// The node had two items, so its version also counts the delivery of the first.
+#[test]
+fn remainder_of_a_node_has_no_delivery_count() -> Result<()> {
+    with_stored_nodes("89b8f282", |zk| {
+        let kind = QueueKind::CuratorPriority;
+        let item =
+            LockingQueue::with_lock_path(zk, "/remainder", "/remainder-held", kind)?.get()?;
+        assert_eq!((item.data(), item.delivery_count()), (&b"second"[..], None));
+        item.consume()
+    })
+}
+
+/// Each queue has one item that is held, and one consumer in its line.
+#[test]
+fn consumer_waits_in_the_same_line_and_gets_what_a_dead_one_leaves() -> Result<()> {
+    with_stored_nodes("89b8f282", |zk| {
+        let kazoo = LockingQueue::new(zk, "/line")?;
+        let kind = QueueKind::CuratorPriority;
+        let curator = LockingQueue::with_lock_path(zk, "/curator-line", "/curator-held", kind)?;
+        for (queue, hold, line) in [
+            (kazoo, "/line/taken/entry-100-", "/line/idle"),
+            (curator, "/curator-held/queue-", "/curator-held/__idle__"),
+        ] {
+            let line_len = || zk.get_children(line).unwrap().len();
+            assert_eq!((queue.count()?, line_len()), (1, 1), "{line}");
+            let consumer = queue.clone();
+            let consumer = thread::spawn(move || consumer.get());
+            // Each item is held before it is put, so the consumer loses it, and joins the line.
+            eventually("the consumer has joined the line", LONG, || {
+                let hold = format!("{hold}{:010}", queue.count().unwrap());
+                zk.create(&hold, "", CreateMode::Ephemeral).unwrap();
+                queue.put("held").unwrap();
+                line_len() == 2
+            });
+            for name in zk.get_children(line)? {
+                let (unique, sequence) = name.split_once("__idle__").expect("the infix");
+                assert_eq!((unique.len(), sequence.len()), (32, 10), "{name}");
+            }
+            queue.put("free")?;
+            assert_eq!(consumer.join().unwrap()?.data(), b"free");
+        }
+        Ok(())
+    })
+}
+
+/// Ann has a list of six items, and Bob has the children of a node with the same names.
+#[test]
+fn member_takes_over_the_share_of_its_namesake_in_a_fleet() -> Result<()> {
+    with_stored_nodes("89b8f282", |zk| {
+        let shards = Shards::new(zk, "/shards", "ann")?;
+        let owners =
+            Vec::from_iter(shards.owners()?.into_iter().map(|(it, name)| it + ":" + &name));
+        assert_eq!(owners, ["a:ann", "b:bob", "c:ann", "d:ann", "e:bob", "f:bob"]);
+        let old = shards.shares()?.into_iter().find(|it| it.name == "ann").expect("a member");
+        assert!(old.is_listed);
+
+        let work = |_: &str, hold: &Hold| -> Result<()> {
+            hold.wait_stop(Duration::MAX);
+            Ok(())
+        };
+        let ann = shards.items('a'..='f').settle(Duration::ZERO).join(work)?;
+        eventually("the new member waits for the old one's items", LONG, || {
+            shards.shares().unwrap().iter().any(|it| it.awaited_items == old.items)
+        });
+        assert!(ann.items().is_empty());
+        for claim in zk.get_children("/shards/claims")? {
+            if claim.contains(&old.token) {
+                zk.delete(&format!("/shards/claims/{claim}"), Version::Any)?;
+            }
+        }
+        eventually("the new member has the items", LONG, || ann.items() == ["a", "c", "d"]);
+        ann.close()
     })
 }
