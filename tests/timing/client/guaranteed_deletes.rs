@@ -3,7 +3,10 @@
 use std::thread;
 
 use zookeeper_blocking::testing::{Direction, Ensemble, Fault, Operation, Proxy, Trigger};
-use zookeeper_blocking::{Acl, Client, CreateMode, Permissions, SessionState, Version, op};
+use zookeeper_blocking::{
+    Acl, Applied, CancellationToken, Client, CreateMode, Permissions, RecipeError, SessionState,
+    Version, op,
+};
 use zookeeper_sim::Sim;
 
 use super::{SECOND, SESSION, await_state, builder_at, servers};
@@ -31,12 +34,16 @@ impl World {
         self.network.once(Trigger::new(Operation::Delete, "/node"), fault);
     }
 
-    /// Calls `delete_guaranteed` without a connection.
-    fn delete_in_outage(&self) {
+    fn begin_outage(&self) {
         let states = self.zk.subscribe().unwrap();
         self.network.partition();
         self.network.cut();
         await_state(&states, SessionState::Disconnected);
+    }
+
+    /// Calls `delete_guaranteed` without a connection.
+    fn delete_in_outage(&self) {
+        self.begin_outage();
         self.zk.with_timeout(SECOND).delete_guaranteed("/node", Version::Any).unwrap_err();
     }
 
@@ -132,4 +139,19 @@ fn close_fails_only_if_the_deletion_is_unfinished() {
             assert!(closed.err().is_none_or(|it| it.contains("writes have got no reply")));
         });
     }
+}
+
+#[test]
+fn cancelled_token_ends_the_call_in_an_outage_but_not_the_deletion() {
+    in_virtual_time(|sim| {
+        let world = World::with_node(sim, Acl::open());
+        let token = CancellationToken::new();
+        token.cancel();
+        world.begin_outage();
+        let zk = world.zk.with_cancellation(&token);
+        let error = zk.delete_guaranteed("/node", Version::Any).unwrap_err();
+        assert_eq!(error.recipe(), Some(&RecipeError::Cancelled));
+        assert_eq!(world.final_data(), None);
+        assert_eq!(error.applied(), Applied::Unknown);
+    });
 }

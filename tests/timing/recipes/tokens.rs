@@ -230,6 +230,43 @@ fn consume_and_release_outlast_a_short_outage() {
 }
 
 #[test]
+fn cleanups_that_begin_in_an_outage_after_the_cancel_are_completed() {
+    type Cleanup = Box<dyn FnOnce() -> Result<()> + Send>;
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        let (token, zk) = with_token(&network.client().expect("serves"));
+        let kept = PersistentNode::new(&zk, "/kept/node").unwrap().keep().expect("free");
+        let member = Party::new(&zk, "/party").unwrap().join().expect("joined");
+        let permit = Semaphore::new(&zk, "/permits", 1).unwrap().acquire().expect("free");
+        let leadership = Election::new(&zk, "/leader").unwrap().campaign().expect("alone");
+        let lease = Lease::new(&zk, "/lease", HOUR).unwrap().acquire().expect("free");
+        let inside = DoubleBarrier::new(&zk, "/double", 1).unwrap().enter().expect("alone");
+        let cleanups: [Cleanup; 6] = [
+            Box::new(|| kept.close()),
+            Box::new(|| member.leave()),
+            Box::new(|| permit.release()),
+            Box::new(|| leadership.resign()),
+            Box::new(|| lease.release()),
+            Box::new(|| inside.leave()),
+        ];
+        token.cancel();
+        network.partition();
+        network.cut();
+        eventually("the outage", patience(), || !zk.state().is_connected());
+        let _threads = cleanups.map(thread::spawn);
+        thread::sleep(ms(2_000));
+        network.heal();
+        thread::sleep(patience());
+        for path in ["/kept", "/party", "/permits", "/leader", "/lease"] {
+            assert_eq!(children(&env, path), [""; 0], "{path}");
+        }
+        let own = env.zk.sessions().into_iter().find(|it| it.id == zk.session_id());
+        assert_eq!(own.expect("alive").ephemerals.len(), 0);
+    });
+}
+
+#[test]
 fn holders_are_woken_and_keep_what_they_hold() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
