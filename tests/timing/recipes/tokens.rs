@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::mpsc::channel;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::election::CloseMode;
 use zookeeper_blocking::recipes::membership::PartitionState;
@@ -315,6 +315,75 @@ fn holders_are_woken_and_keep_what_they_hold() {
         let error = Lock::new(&inner, "/third").unwrap().acquire().unwrap_err();
         assert_eq!(error.recipe(), Some(&RecipeError::Cancelled));
     });
+}
+
+#[test]
+fn guard_of_several_locks_stops_at_a_token_or_the_loss_of_any_lock() {
+    for is_cancelled in [true, false] {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let (token, zk) = with_token(&env.client());
+            // Only the second lock has the token.
+            let locks = MultiLock::new().lock(Lock::new(&env.client(), "/a").unwrap());
+            let guard = locks.lock(Lock::new(&zk, "/b").unwrap()).acquire().expect("free");
+            assert!(!guard.should_stop() && !guard.wait_stop(ms(1_000)));
+            thread::scope(|scope| {
+                let wait = scope.spawn(|| guard.wait_stop(HOUR));
+                thread::sleep(ms(5_000));
+                assert!(!wait.is_finished());
+                promptly("the end of the wait", || {
+                    if is_cancelled {
+                        token.cancel();
+                    } else {
+                        zk.delete(guard.holds()[1].path(), Version::Any).expect("there");
+                    }
+                    assert!(wait.join().expect("no panic"));
+                });
+            });
+            assert!(guard.should_stop());
+            assert_eq!(guard.is_held(), is_cancelled);
+        });
+    }
+}
+
+#[test]
+fn partition_stops_at_a_token_a_new_member_or_its_loss() {
+    #[derive(Clone, Copy, PartialEq)]
+    enum Cause {
+        Token,
+        NewMember,
+        Expiry,
+    }
+    for cause in [Cause::Token, Cause::NewMember, Cause::Expiry] {
+        // The second share is empty.
+        for item_count in [2, 0] {
+            in_virtual_time(|sim| {
+                let env = TestEnv::new(sim);
+                let (token, zk) = with_token(&env.client());
+                let join = |name| {
+                    let shards = Partitioner::new(&zk, "/shards", name, 0..item_count).unwrap();
+                    shards.settle(Duration::ZERO).join().expect("joined")
+                };
+                let member = join("a");
+                let share = member.acquire().expect("alone");
+                assert!(!share.should_stop() && !share.wait_stop(ms(1_000)));
+                thread::scope(|scope| {
+                    let wait = scope.spawn(|| share.wait_stop(HOUR));
+                    thread::sleep(ms(5_000));
+                    assert!(!wait.is_finished());
+                    let began = Instant::now();
+                    match cause {
+                        Cause::Token => token.cancel(),
+                        Cause::NewMember => drop(join("b")),
+                        Cause::Expiry => env.zk.expire(zk.session_id()).expect("it lives"),
+                    }
+                    assert!(wait.join().expect("no panic") && began.elapsed() < ms(3_000));
+                });
+                assert!(share.should_stop());
+                assert_eq!(share.wait_lost(ms(5_000)).is_some(), cause == Cause::Expiry);
+            });
+        }
+    }
 }
 
 #[test]

@@ -6,7 +6,9 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use zookeeper_blocking::recipes::queue::{ErrorMode, HeldItem};
-use zookeeper_blocking::recipes::{Counter, Lease, Lock, LockingQueue, Semaphore};
+use zookeeper_blocking::recipes::{
+    Counter, Lease, Lock, LockingQueue, MultiLock, Partitioner, Semaphore,
+};
 use zookeeper_blocking::{CancellationToken, Client, Result, Transaction};
 
 use super::env::{HOUR, TestEnv, children, items, ms, patience, promptly};
@@ -93,6 +95,31 @@ fn handler_is_also_told_by_the_token_a_guard_a_call_or_its_own_threads() {
     });
     check(Stop::Close, &["1", "2"], 0, |item, _| {
         thread::scope(|scope| scope.spawn(|| item.wait_stop(HOUR)).join().unwrap());
+        Ok(())
+    });
+}
+
+#[test]
+fn handler_is_told_by_a_guard_of_several_locks() {
+    check(Stop::Token, &["1", "2"], 0, |_, service| {
+        MultiLock::new().lock(Lock::new(&service.zk, "/free")?).acquire()?.wait_stop(HOUR);
+        Ok(())
+    });
+    check(Stop::Token, &["1", "2"], 0, |_, service| {
+        let shards = Partitioner::new(&service.zk, "/shards", "a", 0..2)?.settle(Duration::ZERO);
+        shards.join()?.acquire()?.wait_stop(HOUR);
+        Ok(())
+    });
+    // In a deployment, the members change too.
+    check(Stop::Token, &["1", "2"], 0, |_, service| {
+        let join = |name| {
+            Partitioner::new(&service.zk, "/shards", name, 0..2)?.settle(Duration::ZERO).join()
+        };
+        let member = join("a")?;
+        let share = member.acquire()?;
+        let _other = join("b")?;
+        thread::sleep(ms(10_000));
+        assert!(share.should_stop());
         Ok(())
     });
 }
@@ -199,6 +226,13 @@ fn job_runs_again_if_its_handler_stops_because_a_guard_or_the_session_is_lost() 
     });
     assert_finished_once_in_an_outage(|zk, _| {
         Ok(Semaphore::new(zk, "/slots", 2)?.acquire()?.wait_lost(JOB_TIME).is_none())
+    });
+    assert_finished_once_in_an_outage(|zk, _| {
+        Ok(!MultiLock::new().lock(Lock::new(zk, "/lock")?).acquire()?.wait_stop(JOB_TIME))
+    });
+    assert_finished_once_in_an_outage(|zk, _| {
+        let member = Partitioner::new(zk, "/shards", "a", 0..2)?.settle(Duration::ZERO).join()?;
+        Ok(!member.acquire()?.wait_stop(JOB_TIME))
     });
     assert_finished_once_in_an_outage(|zk, _| Ok(zk.session()?.wait_lost(JOB_TIME).is_none()));
     assert_finished_once_in_an_outage(|zk, _| {
