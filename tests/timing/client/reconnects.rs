@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::Lag;
-use zookeeper_blocking::{SessionState, Version};
+use zookeeper_blocking::{Acl, Applied, CreateMode, RetryPolicy, SessionState, Version};
 
 use super::{
     SECOND, SESSION, await_state, builder, builder_at, disconnect, ends_by, proxied_server, servers,
@@ -87,6 +87,30 @@ fn read_only_client_can_write_soon_after_the_quorum_is_back() {
         members[0].restart().expect("starts");
         ends_by(Duration::from_millis(2_500), || await_state(&states, SessionState::Connected));
     });
+}
+
+#[test]
+fn read_only_client_ensures_an_existing_path_immediately_but_not_a_missing_one() {
+    for policy in [RetryPolicy::none(), RetryPolicy::default().max_tries(1_000)] {
+        in_virtual_time(|sim| {
+            let ensemble = sim.ensemble(servers().members(3).read_only(true));
+            ensemble.client().expect("serves").ensure_path("/app/settings").expect("created");
+            thread::sleep(SECOND);
+            ensemble.members()[..2].iter().for_each(|it| it.stop().expect("it runs"));
+            thread::sleep(SESSION);
+            let hosts = format!("{}/app", ensemble.members()[2].connect_string());
+            let client = builder_at(&hosts).read_only(true).start().expect("legal");
+            let client = client.with_retry(policy.clone());
+            let open = [Acl::open()];
+            ends_by(2 * SECOND, || {
+                client.ensure_path("/settings").expect("it exists");
+                client.ensure_path_with("/settings", CreateMode::Container, &open).expect("too");
+                client.ensure_chroot(CreateMode::Persistent, &open).expect("so does the chroot");
+            });
+            let error = client.ensure_path("/other").expect_err("it is missing");
+            assert!(error.is_transient() && error.applied() == Applied::No, "{error}");
+        });
+    }
 }
 
 #[test]
