@@ -29,8 +29,8 @@ pub(super) struct InstanceFailures {
 
 #[derive(Debug)]
 struct ErrorCount {
-    /// The instance that has failed. Other data or a new registration under the same id counts as
-    /// another instance.
+    /// The instance that has failed. A new registration under the same id counts as another
+    /// instance, and so does a record that differs in more than its payload.
     instance: ServiceInstance,
     first_error_at: Instant,
     errors: u32,

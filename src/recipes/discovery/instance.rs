@@ -173,10 +173,18 @@ impl ServiceInstance {
         self
     }
 
-    /// Whether the records are equal, and not known to be from different registrations.
+    /// Whether the records are equal apart from their payloads, and not known to be from different
+    /// registrations. A running instance may publish its load or position in the payload.
     pub(super) fn is_same_registration(&self, other: &Self) -> bool {
         self.registration.0.zip(other.registration.0).is_none_or(|(own, other)| own == other)
-            && self == other
+            && self.without_payload() == other.without_payload()
+    }
+
+    fn without_payload(&self) -> impl PartialEq {
+        let Self {
+            name, id, address, port, ssl_port, registered_ms, kind, uri_spec, enabled, ..
+        } = self;
+        (name, id, address, port, ssl_port, registered_ms, kind, uri_spec, enabled)
     }
 
     /// Whether both instances were read from nodes, and this instance was registered first.
@@ -223,8 +231,10 @@ impl ServiceInstance {
     /// instance.
     pub(crate) fn decode(path: &str, data: &[u8], stat: &Stat) -> Option<Self> {
         let instance = Self::parse(path, decode_text(data)?.trim_start_matches('\u{feff}'))?;
-        // After a crash, a provider takes its persistent node over with a write.
-        let zxid = if stat.is_ephemeral() { stat.czxid } else { stat.mzxid };
+        // After a crash, a provider takes its persistent node over with a write. But if the record
+        // has a payload, a write more likely updates that.
+        let is_write_a_restart = !stat.is_ephemeral() && instance.payload.is_none();
+        let zxid = if is_write_a_restart { stat.mzxid } else { stat.czxid };
         Some(Self { registration: RegistrationZxid(Some(zxid)), ..instance })
     }
 

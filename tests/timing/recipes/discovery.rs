@@ -4,7 +4,7 @@ use std::thread;
 
 use zookeeper_blocking::op;
 use zookeeper_blocking::recipes::Discovery;
-use zookeeper_blocking::recipes::discovery::{Picker, ServiceCache, ServiceInstance};
+use zookeeper_blocking::recipes::discovery::{Picker, ServiceCache, ServiceInstance, ServiceKind};
 
 use super::env::{PROMPTLY, TestEnv, ms};
 use crate::in_virtual_time;
@@ -163,5 +163,51 @@ fn picker_with_down_after_skips_its_only_instance_for_the_whole_window() {
             thread::sleep(ms(1_100));
             assert!(picker.pick().is_some());
         }
+    });
+}
+
+#[test]
+fn unreachable_instance_that_publishes_its_position_or_load_is_skipped() {
+    // A position changes each second, whereas the load of an unreachable instance stays 0.
+    for (kind, step) in
+        [(ServiceKind::Dynamic, 1), (ServiceKind::Permanent, 1), (ServiceKind::Permanent, 0)]
+    {
+        in_virtual_time(|sim| {
+            let client = TestEnv::new(sim).client();
+            let discovery = Discovery::new(&client, "/services").expect("legal");
+            let replica = |id, second: u32| {
+                ServiceInstance::new("db").id(id).kind(kind).payload((second * step).to_string())
+            };
+            let _healthy = discovery.register(&replica("a", 0)).expect("free");
+            let mut unreachable = discovery.register(&replica("b", 0)).expect("free");
+            let picker = Picker::round_robin(discovery.open_cache("db").expect("read"));
+            let mut failures = 0;
+            for second in 1..=20 {
+                unreachable.update(&replica("b", second)).expect("written");
+                thread::sleep(PROMPTLY);
+                let picked = picker.pick().expect("one is up");
+                if picked.id == "b" {
+                    picker.note_error(&picked);
+                    failures += 1;
+                }
+            }
+            assert_eq!(failures, 2, "{kind:?}");
+        });
+    }
+}
+
+#[test]
+fn permanent_instance_without_a_payload_is_picked_again_when_its_node_is_taken_over() {
+    in_virtual_time(|sim| {
+        let discovery = Discovery::new(&TestEnv::new(sim).client(), "/services").expect("legal");
+        let instance = ServiceInstance::new("mail").id("a").kind(ServiceKind::Permanent);
+        let mut registration = discovery.register(&instance).expect("free");
+        let cache = discovery.open_cache("mail").expect("read");
+        let picker = Picker::random(cache).down_after(1, ms(60_000));
+        picker.note_error(&picker.pick().expect("up"));
+        assert_eq!(picker.pick(), None);
+        registration.update(&instance).expect("written");
+        thread::sleep(PROMPTLY);
+        assert_eq!(picker.pick().as_deref(), Some(&instance));
     });
 }
