@@ -12,6 +12,8 @@ fn service_is_found_while_its_command_runs() {
         [1]
         $ zkctl service find /s
         mail
+        $ zkctl service register /s mail -a h7 -p 25 -- zkctl service list /s mail
+        h7:25
         $ zkctl service register /s mail --id 1 -a ::1 -p 25 --payload '{"a":[1]}' -c 'zkctl service find /s mail; zkctl service find /s mail --json'
         [::1]:25
         {"name":"mail","id":"1","address":"::1","port":25,"ssl_port":null,"payload":{"a":[1]}}
