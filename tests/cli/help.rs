@@ -141,7 +141,7 @@ fn manual_pages_are_written() {
         zkctl-acl-rm.1
         $ find $TMP/man1 -size 0
         $ zkctl man | head -3 | tail -1
-        .TH zkctl 1  "zkctl 0.[..]" 
+        .TH zkctl 1  "zkctl [..].[..].[..]" 
         $ zkctl man /dev/null/man
         zkctl: /dev/null/man: Not a directory (os error 20)
         [125]
