@@ -4,6 +4,8 @@
 // Some helpers and imports serve only the tests that need Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
+#[allow(dead_code, unreachable_pub, unused_imports, reason = "`run` builds it as a library")]
+mod any_message;
 #[cfg(all(target_os = "linux", feature = "cli"))]
 mod recipe_nodes;
 mod shards;
