@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::recipes::lock::Hold;
+use zookeeper_blocking::recipes::{Lock, lock::Hold};
 use zookeeper_blocking::testing::{Ensemble, Fault, Operation, Release, Trigger};
 use zookeeper_blocking::{
     Acl, CancellationToken, Client, Code, CreateMode, Error, Loss, Monitor, Permissions,
@@ -305,6 +305,23 @@ fn parents_of_the_members_and_the_claims_are_never_containers() {
         Ledger::default().join(&zk, "ann", 1).close().expect("left");
         sleep(10 * SECOND);
         assert_eq!(children(&env, "/shards"), ["claims", "members"]);
+    });
+}
+
+#[test]
+fn member_joins_again_after_the_program_has_used_a_lock_below_the_fleets_path() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let zk = env.client();
+        let ledger = Ledger::default();
+        let ann = ledger.join(&zk, "ann", 1);
+        ledger.await_shares(&[("ann", 1)]);
+        let lock = Lock::new(&zk, "/shards/locks/report").expect("legal");
+        lock.acquire().expect("free").release().expect("held");
+        env.zk.expire(zk.session_id()).expect("the session lives");
+        sleep(10 * SECOND);
+        assert!(ann.failure().is_none(), "{:?}", ann.failure());
+        assert_eq!((ledger.runs().len(), ledger.working().len()), (2, 1));
     });
 }
 
