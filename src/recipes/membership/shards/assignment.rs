@@ -14,7 +14,7 @@
 //! moves no other items, although its former node is still listed.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 /// A member, and the items that it offers.
 #[derive(Clone, Copy)]
@@ -37,84 +37,125 @@ pub(super) struct Placement {
 
 /// Returns the placement of each item that the member with `own_token` offers.
 pub(super) fn place(candidates: &[Candidate<'_>], own_token: &str) -> BTreeMap<String, Placement> {
-    let mut lines = BTreeMap::<&str, Line<'_>>::new();
-    let mut loads = BTreeMap::<&str, usize>::new();
-    let mut pairs = Vec::new();
-    for member in candidates.iter().filter(|member| !member.items.is_empty()) {
-        loads.insert(member.name, 0);
-        for item in member.items {
-            lines.entry(item).or_default();
-            pairs.push((Reverse(hash(item, member.name)), item.as_str(), member));
-        }
-    }
-    pairs.sort_unstable_by_key(|(hash, item, member)| {
-        (*hash, *item, member.name, Reverse(member.czxid), member.token)
-    });
-
-    let bound = (lines.len() * 5).div_ceil(loads.len().max(1) * 4);
-    for (_, item, member) in &pairs {
-        let line = lines.entry(item).or_default();
-        line.push(member, own_token);
-        let load = loads.entry(member.name).or_default();
-        if line.assignee.is_none() && *load < bound {
-            line.assignee = Some((member, line.name_count));
-            *load += 1;
-        }
-    }
-    let placement =
-        |(item, line): (&str, Line<'_>)| Some((item.into(), line.placement(own_token)?));
-    lines.into_iter().filter_map(placement).collect()
-}
-
-/// The members that offer one item, in the order of their pairs. A position counts names, from 1.
-#[derive(Default)]
-struct Line<'a> {
-    first: Option<&'a Candidate<'a>>,
-    last_name: Option<&'a str>,
-    name_count: u32,
-    /// The member whose pair was taken, and its position.
-    assignee: Option<(&'a Candidate<'a>, u32)>,
-    own: Option<OwnPosition>,
-}
-
-#[derive(Clone, Copy)]
-enum OwnPosition {
-    At(u32),
-    BehindNamesake,
-}
-
-impl<'a> Line<'a> {
-    fn push(&mut self, member: &'a Candidate<'a>, own_token: &str) {
-        self.first.get_or_insert(member);
-        // Namesakes have the same hash, so they are neighbours.
-        let is_namesake = self.last_name.replace(member.name) == Some(member.name);
-        self.name_count += u32::from(!is_namesake);
-        if member.token == own_token {
-            let at = OwnPosition::At(self.name_count);
-            self.own.get_or_insert(if is_namesake { OwnPosition::BehindNamesake } else { at });
-        }
-    }
-
-    fn placement(&self, own_token: &str) -> Option<Placement> {
-        let (assignee, assignee_position) = self.assignee.unwrap_or((self.first?, 1));
-        let rank = match self.own? {
-            _ if assignee.token == own_token => 0,
-            OwnPosition::At(position) if position < assignee_position => position,
-            OwnPosition::At(position) => position - 1,
-            OwnPosition::BehindNamesake => self.name_count,
+    let mut members = Vec::from_iter(candidates.iter().filter(|member| !member.items.is_empty()));
+    members.sort_unstable_by_key(|member| (member.name, Reverse(member.czxid), member.token));
+    let names = Vec::from_iter(members.chunk_by(|a, b| a.name == b.name));
+    let lines = form_lines(&names, own_token);
+    let assignees = assign(&lines, names.len());
+    let placement = |(line, assignee): (&Line<'_>, Option<&Pair>)| {
+        let assignee = assignee.or_else(|| line.pairs.iter().min())?;
+        let token = assignee.member(&names).token;
+        let own = line.pairs.iter().find(|pair| pair.member(&names).token == own_token);
+        let rank = match own {
+            _ if token == own_token => 0,
+            Some(own) => 1 + line.pairs.iter().filter(|it| *it < own && *it != assignee).count(),
+            None => line.pairs.len(),
         };
-        Some(Placement { assignee: assignee.token.into(), rank })
+        Some((line.item.to_owned(), Placement { assignee: token.into(), rank: rank as u32 }))
+    };
+    lines.iter().zip(assignees).filter(|(line, _)| line.is_own).filter_map(placement).collect()
+}
+
+/// The members that have one name, from the newest to the oldest.
+type Namesakes<'a> = &'a [&'a Candidate<'a>];
+
+/// An item and the members that offer it.
+struct Line<'a> {
+    item: &'a str,
+    /// One pair for each name, because an older namesake's pair is never taken.
+    pairs: Vec<Pair>,
+    /// Whether the member that computes the assignment offers the item.
+    is_own: bool,
+}
+
+/// A member in a line. The order is that of the rule.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Pair {
+    hash: Reverse<u64>,
+    name_index: u32,
+    namesake_index: u32,
+}
+
+impl Pair {
+    fn member<'a>(&self, names: &[Namesakes<'a>]) -> &'a Candidate<'a> {
+        names[self.name_index as usize][self.namesake_index as usize]
     }
+}
+
+/// Does step 1 of the rule. The lines are sorted by item.
+fn form_lines<'a>(names: &[Namesakes<'a>], own_token: &str) -> Vec<Line<'a>> {
+    // Most members have the same items, so each distinct offer gets a number, and is read once.
+    let mut offers = BTreeMap::new();
+    let mut members = Vec::new();
+    for (name_index, namesakes) in (0..).zip(names) {
+        for (namesake_index, member) in (0..).zip(*namesakes) {
+            let next_offer = offers.len();
+            let offer = *offers.entry(member.items).or_insert(next_offer);
+            members.push((offer, *member, name_index, namesake_index));
+        }
+    }
+    let mut items = BTreeMap::new();
+    for (offered, offer) in &offers {
+        for item in *offered {
+            items.entry(&**item).or_insert_with(|| vec![false; offers.len()])[*offer] = true;
+        }
+    }
+    let own = Vec::from_iter(members.iter().filter(|(_, member, ..)| member.token == own_token));
+    let line = |(item, is_in_offer): (&'a str, Vec<bool>)| {
+        let prefix = prefix_hash(item);
+        let mut pairs = Vec::with_capacity(members.len());
+        for &(offer, member, name_index, namesake_index) in &members {
+            if is_in_offer[offer] {
+                let hash = Reverse(hash(prefix, member.name));
+                pairs.push(Pair { hash, name_index, namesake_index });
+            }
+        }
+        pairs.dedup_by_key(|pair| pair.name_index);
+        Line { item, pairs, is_own: own.iter().any(|(offer, ..)| is_in_offer[*offer]) }
+    };
+    items.into_iter().map(line).collect()
+}
+
+/// Does steps 2 and 3 of the rule, and returns the pair that is taken in each line.
+///
+/// 5,000 items on 200 members form a million pairs, of which the rule skips nearly all. So this
+/// orders only each free item's best pair, and looks for its next one if that name has become full.
+fn assign<'a>(lines: &'a [Line<'_>], name_count: usize) -> Vec<Option<&'a Pair>> {
+    let bound = (lines.len() * 5).div_ceil(name_count.max(1) * 4);
+    let mut loads = vec![0; name_count];
+    let best_pair = |at: usize, loads: &[usize]| {
+        let has_room = |pair: &&Pair| loads[pair.name_index as usize] < bound;
+        let pair = lines[at].pairs.iter().filter(has_room).min()?;
+        Some(Reverse((pair.hash, at, pair)))
+    };
+    let mut queue = BinaryHeap::from_iter((0..lines.len()).filter_map(|at| best_pair(at, &loads)));
+    let mut taken = vec![None; lines.len()];
+    while let Some(Reverse((_, at, pair))) = queue.pop() {
+        let load = &mut loads[pair.name_index as usize];
+        if *load < bound {
+            *load += 1;
+            taken[at] = Some(pair);
+        } else {
+            queue.extend(best_pair(at, &loads));
+        }
+    }
+    taken
 }
 
 /// Hashes `ITEM/NAME` with the 64-bit FNV-1a, and applies the first two steps of MurmurHash3's
 /// finalizer, so that similar names get unrelated hashes.
-fn hash(item: &str, name: &str) -> u64 {
-    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-    let bytes = item.bytes().chain(*b"/").chain(name.bytes());
-    let hash = bytes.fold(0xcbf2_9ce4_8422_2325, mix);
+fn hash(prefix_hash: u64, name: &str) -> u64 {
     let mix = |hash: u64, factor| (hash ^ (hash >> 33)).wrapping_mul(factor);
-    mix(mix(hash, 0xff51_afd7_ed55_8ccd), 0xc4ce_b9fe_1a85_ec53)
+    mix(mix(fnv(prefix_hash, name), 0xff51_afd7_ed55_8ccd), 0xc4ce_b9fe_1a85_ec53)
+}
+
+/// Returns the state of the hash after `ITEM/`, which all pairs of the item share.
+fn prefix_hash(item: &str) -> u64 {
+    fnv(fnv(0xcbf2_9ce4_8422_2325, item), "/")
+}
+
+fn fnv(hash: u64, text: &str) -> u64 {
+    text.bytes().fold(hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
 }
 
 #[cfg(test)]
@@ -145,7 +186,62 @@ mod tests {
         placements.iter().filter(|(_, it)| it.rank == 0).map(|(item, _)| item).collect()
     }
 
+    /// Follows the module's four steps literally.
+    fn place_plainly(members: &[Candidate<'_>], own_token: &str) -> BTreeMap<String, Placement> {
+        let mut pairs = Vec::from_iter(
+            members.iter().flat_map(|member| member.items.iter().map(move |item| (item, member))),
+        );
+        pairs.sort_by_cached_key(|(item, member)| {
+            let whole = fnv(0xcbf2_9ce4_8422_2325, &format!("{item}/{}", member.name));
+            (Reverse(hash(whole, "")), *item, member.name, Reverse(member.czxid), member.token)
+        });
+        let items = BTreeSet::from_iter(pairs.iter().map(|(item, _)| *item));
+        let names = BTreeSet::from_iter(pairs.iter().map(|(_, member)| member.name));
+        let bound = (1.25 * items.len() as f64 / names.len() as f64).ceil() as usize;
+        let mut assignees = BTreeMap::<_, &Candidate<'_>>::new();
+        for (item, member) in &pairs {
+            if assignees.values().filter(|it| it.name == member.name).count() < bound {
+                assignees.entry(*item).or_insert(member);
+            }
+        }
+        for (item, member) in &pairs {
+            assignees.entry(*item).or_insert(member);
+        }
+        let placement = |(item, assignee): (&String, &Candidate<'_>)| {
+            let mut line = Vec::from_iter(pairs.iter().filter(|it| it.0 == item).map(|it| it.1));
+            line.iter().find(|member| member.token == own_token)?;
+            line.dedup_by_key(|member| member.name);
+            line.sort_by_key(|member| member.token != assignee.token);
+            let rank = line.iter().position(|member| member.token == own_token);
+            let rank = rank.unwrap_or(line.len()) as u32;
+            Some((item.clone(), Placement { assignee: assignee.token.into(), rank }))
+        };
+        assignees.into_iter().filter_map(placement).collect()
+    }
+
+    /// Returns equal lists, lists that begin alike, and unrelated lists. `a/` and `b` have the same
+    /// hash as `a` and `/b`, so the slashes test the order of equal hashes.
+    fn offers() -> impl Strategy<Value = BTreeSet<String>> {
+        let unrelated = prop::collection::btree_set("[ab]/?[ab]?", 0..8);
+        prop_oneof![Just(items(24)), (0..40_usize).prop_map(items), unrelated]
+    }
+
     proptest! {
+        /// A member that has joined again in the same session can be listed twice with one token.
+        #[test]
+        fn result_is_that_of_the_plain_rule(
+            members in prop::collection::vec(("/?[a-e]", 0..3_u8, 0..4_i64, offers()), 0..10),
+        ) {
+            let tokens = Vec::from_iter(members.iter().map(|it| format!("{}{}", it.0, it.1)));
+            let candidates = members.iter().zip(&tokens).map(|((name, _, czxid, items), token)| {
+                Candidate { name, token, czxid: *czxid, items }
+            });
+            let candidates = Vec::from_iter(candidates);
+            for token in &tokens {
+                prop_assert_eq!(place(&candidates, token), place_plainly(&candidates, token));
+            }
+        }
+
         #[test]
         fn members_agree_on_one_assignee_that_offers_the_item(
             members in prop::collection::vec(("[a-d]", 0..30_usize), 1..7),
