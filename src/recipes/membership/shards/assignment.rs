@@ -33,6 +33,8 @@ pub(super) struct Placement {
     /// The member's place in the line for the item: 0 for the assignee, 1 for the runner-up, and so
     /// on. A member that has a newer namesake comes after all other names.
     pub(super) rank: u32,
+    /// The rank that comes after all names in the line.
+    pub(super) last_rank: u32,
 }
 
 /// Returns the placement of each item that the member with `own_token` offers.
@@ -51,7 +53,9 @@ pub(super) fn place(candidates: &[Candidate<'_>], own_token: &str) -> BTreeMap<S
             Some(own) => 1 + line.pairs.iter().filter(|it| *it < own && *it != assignee).count(),
             None => line.pairs.len(),
         };
-        Some((line.item.to_owned(), Placement { assignee: token.into(), rank: rank as u32 }))
+        let last_rank = line.pairs.len() as u32;
+        let placement = Placement { assignee: token.into(), rank: rank as u32, last_rank };
+        Some((line.item.to_owned(), placement))
     };
     lines.iter().zip(assignees).filter(|(line, _)| line.is_own).filter_map(placement).collect()
 }
@@ -214,7 +218,8 @@ mod tests {
             line.sort_by_key(|member| member.token != assignee.token);
             let rank = line.iter().position(|member| member.token == own_token);
             let rank = rank.unwrap_or(line.len()) as u32;
-            Some((item.clone(), Placement { assignee: assignee.token.into(), rank }))
+            let last_rank = line.len() as u32;
+            Some((item.clone(), Placement { assignee: assignee.token.into(), rank, last_rank }))
         };
         assignees.into_iter().filter_map(placement).collect()
     }

@@ -5,5 +5,6 @@ mod members;
 mod repeated_keeps;
 mod shards;
 mod shared_nodes;
+mod sick_shards;
 
 use super::env;

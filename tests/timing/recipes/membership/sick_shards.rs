@@ -1,0 +1,103 @@
+//! `Shards` with a member that stays in the fleet, but cannot do its share.
+
+use std::thread::{park, sleep};
+use std::time::{Duration, Instant};
+
+use zookeeper_sim::{Process, Sim};
+
+use super::env::{PROMPTLY, TestEnv, promptly};
+use crate::in_virtual_time;
+use crate::shards_ledger::{Ledger, MEMBERS, shards};
+use crate::support::wait::eventually;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The shares of 16 items in a healthy fleet.
+const SHARES: &[(&str, usize)] = &[("ann", 5), ("bob", 5), ("eve", 6)];
+
+/// Starts the fleet of [`SHARES`], and returns Eve's process.
+fn start_fleet(sim: Sim, env: &TestEnv, ledger: &Ledger) -> Process {
+    let [.., eve] = ["ann", "bob", "eve"].map(|name| {
+        let (servers, ledger) = (env.zk, ledger.clone());
+        sim.process(name, move || {
+            let _member = ledger.join(&servers.client().expect("serves"), name, 16);
+            loop {
+                park();
+            }
+        })
+    });
+    ledger.await_shares(SHARES);
+    eve
+}
+
+#[test]
+fn share_of_a_member_in_a_crash_loop_waits_once_and_then_runs_elsewhere() {
+    for (up, down) in [(SECOND, SECOND), (3 * SECOND, 2 * SECOND), (5 * SECOND, 10 * SECOND)] {
+        in_virtual_time(|sim| {
+            let (env, ledger) = (TestEnv::new(sim), Ledger::default());
+            let eve = start_fleet(sim, &env, &ledger);
+            let earlier_runs = ledger.runs().len();
+            let began = Instant::now();
+            while began.elapsed() < 70 * SECOND {
+                eve.kill();
+                sleep(down);
+                eve.restart();
+                sleep(up);
+            }
+            let runs = ledger.runs().split_off(earlier_runs);
+            assert_eq!(runs.len(), 6, "{runs:?}");
+            assert!(runs.iter().all(|it| it.name != "eve" && it.start < began + 25 * SECOND));
+
+            sleep(20 * SECOND);
+            promptly("the return of the share", || ledger.await_shares(SHARES));
+        });
+    }
+}
+
+#[test]
+fn member_that_crashes_once_gets_its_share_when_its_former_session_expires() {
+    in_virtual_time(|sim| {
+        let (env, ledger) = (TestEnv::new(sim), Ledger::default());
+        let eve = start_fleet(sim, &env, &ledger);
+        let earlier_runs = ledger.runs().len();
+        eve.restart();
+        let member_count = || env.zk.children(MEMBERS).expect("created").len();
+        eventually("the restart", 20 * SECOND, || member_count() == 4);
+        eventually("the expiry", 21 * SECOND, || member_count() == 3);
+        let expired = Instant::now();
+        sleep(30 * SECOND);
+        let runs = ledger.runs().split_off(earlier_runs);
+        assert_eq!(runs.len(), 6, "{runs:?}");
+        assert!(runs.iter().all(|run| run.name == "eve" && run.start < expired + PROMPTLY));
+    });
+}
+
+#[test]
+fn live_namesake_hands_its_share_over_when_it_leaves_or_after_a_session_timeout() {
+    for leaves in [false, true] {
+        in_virtual_time(|sim| {
+            let (env, ledger) = (TestEnv::new(sim), Ledger::default());
+            let join = |label, name, count| {
+                ledger.join_as(label, shards(&env.client(), name).items(0..count))
+            };
+            let (old, _bob) = (join("old", "ann", 16), join("bob", "bob", 16));
+            ledger.await_shares(&[("bob", 9), ("old", 7)]);
+
+            // Nobody else offers the last item, so the new member is last in a line of one.
+            let _new = join("new", "ann", 17);
+            let joined = Instant::now();
+            sleep(2 * SECOND);
+            let shares = [("bob", 9), ("new", 1), ("old", 7)];
+            promptly("the start of its own item", || ledger.await_shares(&shares));
+            sleep((joined + 19 * SECOND).duration_since(Instant::now()));
+            assert_eq!(ledger.handoffs().len(), 0);
+            if leaves {
+                old.close().expect("left");
+            } else {
+                sleep(SECOND);
+            }
+            promptly("the handoff", || ledger.await_shares(&[("bob", 9), ("new", 8)]));
+            assert_eq!(ledger.handoffs().len(), 7);
+        });
+    }
+}
