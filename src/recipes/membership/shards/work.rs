@@ -6,6 +6,8 @@ use std::error::Error as StdError;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::{Sender, bounded};
+
 use crate::backoff::{Backoff, jittered};
 use crate::client::deleted_flag::DeletedFlag;
 use crate::client::session::Session;
@@ -40,6 +42,15 @@ pub(super) struct ItemThread {
     stop: Arc<StopRequest>,
     stopping_since: Option<Instant>,
     _worker: Worker,
+}
+
+/// A thread that waits for its item. Dropping it ends the thread.
+///
+/// A claim makes the item's owner stop. So the member starts the thread first, and claims only the
+/// items for which it has one.
+pub(super) struct IdleThread {
+    run: Sender<ItemRun>,
+    worker: Worker,
 }
 
 impl ItemThreads {
@@ -82,7 +93,7 @@ impl ItemThreads {
 
     /// Starts the work on `item`. The thread drops `hold` when the work has ended, which deletes the
     /// claim.
-    pub(super) fn start(&mut self, item: String, hold: Hold) -> Result<()> {
+    pub(super) fn start(&mut self, item: String, hold: Hold, idle: IdleThread) {
         let node = hold.own_node().name().to_owned();
         let session = hold.session().clone();
         let deletion = hold.held_node().deletion().clone();
@@ -92,13 +103,24 @@ impl ItemThreads {
         let mark = WorkingMark::new(item.clone(), &self.status);
         let _owned = session.shared().shards.count_move();
         let run = ItemRun { work: self.work.clone(), hold, _owned, mark };
-        let _worker = Worker::start("zk-shard", &session, move |worker| {
-            run.run(worker);
-            Ok(())
-        })?;
+        // This cannot fail, because the thread waits for as long as the sender exists.
+        let _ = idle.run.send(run);
+        let _worker = idle.worker;
         let thread = ItemThread { node, session, deletion, stop, stopping_since: None, _worker };
         self.by_item.insert(item, thread);
-        Ok(())
+    }
+}
+
+impl IdleThread {
+    pub(super) fn start(session: &Session) -> Result<Self> {
+        let (run, receiver) = bounded::<ItemRun>(1);
+        let worker = Worker::start("zk-shard", session, move |worker| {
+            if let Ok(run) = receiver.recv() {
+                run.run(worker);
+            }
+            Ok(())
+        })?;
+        Ok(Self { run, worker })
     }
 }
 

@@ -2,12 +2,15 @@
 
 use std::thread::{park, sleep};
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
+use zookeeper_blocking::Error;
 use zookeeper_sim::{Process, Sim};
 
 use super::env::{PROMPTLY, TestEnv, promptly};
 use crate::in_virtual_time;
 use crate::shards_ledger::{Ledger, MEMBERS, shards};
+use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::wait::eventually;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -100,4 +103,48 @@ fn live_namesake_hands_its_share_over_when_it_leaves_or_after_a_session_timeout(
             assert_eq!(ledger.handoffs().len(), 7);
         });
     }
+}
+
+/// A thread that starts its first thread while the file `limit` exists can start only three, until
+/// that file is removed.
+const THREAD_LIMIT: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <unistd.h>
+
+int pthread_create(void *id, void *options, void *run, void *arg) {
+    static __thread int started, is_limited;
+    int has_limit = access("limit", F_OK) == 0;
+    if (started == 0) is_limited = has_limit;
+    if (has_limit && is_limited && started == 3) return EAGAIN;
+    started++;
+    int (*real)(void *, void *, void *, void *) = dlsym(RTLD_NEXT, "pthread_create");
+    return real(id, options, run, arg);
+}
+"#;
+
+#[test]
+fn member_stops_no_item_for_which_it_cannot_start_a_thread() {
+    let name = test_name!("member_stops_no_item_for_which_it_cannot_start_a_thread");
+    let scenario = |sim: Sim| {
+        let (env, ledger) = (TestEnv::new(sim), Ledger::default());
+        let zk = env.client();
+        let _ann = ledger.join(&zk, "ann", 16);
+        ledger.await_shares(&[("ann", 16)]);
+
+        env::set_current_dir(sim.temp_dir()).expect("a folder");
+        fs::write("limit", "").expect("written");
+        let bob = shards(&zk, "bob").items(0..16).start(ledger.work("bob")).expect("started");
+        sleep(120 * SECOND);
+        assert_eq!((ledger.handoffs().len(), bob.items().len()), (3, 3));
+        assert!(matches!(bob.failure(), Some(Error::Start { .. })), "{:?}", bob.failure());
+
+        fs::remove_file("limit").expect("there");
+        sleep(30 * SECOND);
+        promptly("the rest of its share", || ledger.await_shares(&[("ann", 7), ("bob", 9)]));
+        assert_eq!(ledger.handoffs().len(), 9);
+        assert!(bob.failure().is_none());
+    };
+    alone_with(name, || vec![preloaded(THREAD_LIMIT)], || in_virtual_time(scenario));
 }
