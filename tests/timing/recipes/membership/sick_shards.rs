@@ -4,12 +4,13 @@ use std::thread::{park, sleep};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use zookeeper_blocking::Error;
+use zookeeper_blocking::testing::Direction;
+use zookeeper_blocking::{Acl, Client, Error};
 use zookeeper_sim::{Process, Sim};
 
-use super::env::{PROMPTLY, TestEnv, promptly};
+use super::env::{PROMPTLY, TestEnv, ms, promptly};
 use crate::in_virtual_time;
-use crate::shards_ledger::{Ledger, MEMBERS, shards};
+use crate::shards_ledger::{CLAIMS, Ledger, MEMBERS, shards};
 use crate::support::process::{alone_with, preloaded, test_name};
 use crate::support::wait::eventually;
 
@@ -147,4 +148,38 @@ fn member_stops_no_item_for_which_it_cannot_start_a_thread() {
         assert!(bob.failure().is_none());
     };
     alone_with(name, || vec![preloaded(THREAD_LIMIT)], || in_virtual_time(scenario));
+}
+
+/// Each member believes that it is alone, so all of them claim a free item at the same time.
+#[test]
+fn members_that_cannot_read_each_others_nodes_run_all_items_and_come_to_rest() {
+    for (count, delay, limit) in [(2, ms(10), 25 * SECOND), (12, ms(100), 60 * SECOND)] {
+        in_virtual_time(|sim| {
+            let (env, ledger) = (TestEnv::new(sim), Ledger::default());
+            let admin = env.client();
+            for path in [MEMBERS, CLAIMS, "/tenants"] {
+                admin.ensure_path(path).expect("new");
+            }
+            let network = env.zk.proxy().expect("a port");
+            let join = |number| {
+                let login = Client::builder(&network.connect_string());
+                let zk = login.auth("digest", format!("host-{number}:secret")).connect();
+                let zk = zk.expect("serves").with_default_acl([Acl::creator_all()]);
+                ledger.join_as("any", shards(&zk, &format!("{number}")).children_of("/tenants"))
+            };
+            let _members = Vec::from_iter((0..count).map(join));
+            network.delay(Direction::ToClient, delay);
+            for tenant in 1..=3 {
+                sleep(5 * SECOND);
+                admin.ensure_path(&format!("/tenants/{tenant}")).expect("new");
+                eventually("the tenant runs", limit, || ledger.working().len() == tenant);
+            }
+
+            sleep(3 * limit);
+            let changes = || env.zk.node(CLAIMS).expect("created").stat.cversion;
+            let before = changes();
+            sleep(60 * SECOND);
+            assert_eq!((changes(), ledger.runs().len()), (before, 3));
+        });
+    }
 }
