@@ -8,7 +8,7 @@
 //! | how does the event thread get its tasks? | [`event`] |
 //! | how does a watch handle get its events? | [`watch_events`] |
 //! | who limits the requests in flight? | [`in_flight_limit`] |
-//! | how does a thread wait for several things at once? | [`waiters`] |
+//! | how does a thread wait for several things at once? | [`waiters`], whose lists are each a [`slab`] |
 //! | how is the IO thread woken? | [`wake_flag`] |
 
 pub(crate) mod completion;
@@ -16,6 +16,7 @@ pub(crate) mod event;
 pub(crate) mod group_wait;
 pub(crate) mod in_flight_limit;
 pub(crate) mod primitives;
+pub(crate) mod slab;
 pub(crate) mod slot;
 pub(crate) mod waiters;
 pub(crate) mod wake_flag;

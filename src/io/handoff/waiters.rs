@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use crate::io::handoff::primitives::thread::{self, Thread};
 use crate::io::handoff::primitives::{Instant, Mutex};
+use crate::io::handoff::slab::Slab;
 
-/// The threads and tasks that wait for a change of one thing.
+/// The threads and tasks that wait for a change of one thing. Thousands of threads can share a list,
+/// such as those of a member of `Shards`, so a thread enters and leaves it in constant time.
 #[derive(Debug, Default)]
-pub(crate) struct Waiters(Mutex<Vec<Waiter>>);
+pub(crate) struct Waiters(Mutex<Slab<Waiter>>);
 
 #[derive(Debug)]
 enum Waiter {
@@ -35,7 +37,7 @@ impl Waiters {
     /// Wakes all threads and schedules all tasks in the list. Call this after the value has
     /// changed.
     pub(crate) fn wake_all(&self) {
-        for waiter in &*self.0.lock() {
+        for waiter in self.0.lock().iter_mut() {
             match waiter {
                 Waiter::Thread(thread) => thread.unpark(),
                 Waiter::Task(task) => task.clone().schedule().iter().for_each(Thread::unpark),
@@ -45,11 +47,11 @@ impl Waiters {
 
     /// Adds a task for as long as this list exists.
     pub(crate) fn add_task(&self, task: TaskRef) {
-        self.0.lock().push(Waiter::Task(task));
+        self.0.lock().insert(Waiter::Task(task));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.lock().is_empty()
+        self.0.lock().len() == 0
     }
 
     #[cfg(test)]
@@ -59,24 +61,19 @@ impl Waiters {
 }
 
 /// Keeps the calling thread in some lists of [`Waiters`], until this registration is dropped.
-pub(crate) struct WaiterRegistration<'a>(Vec<&'a Waiters>);
+pub(crate) struct WaiterRegistration<'a>(Vec<(&'a Waiters, usize)>);
 
 impl<'a> WaiterRegistration<'a> {
     pub(crate) fn new(lists: impl IntoIterator<Item = &'a Waiters>) -> Self {
-        let register = |list: &&Waiters| list.0.lock().push(Waiter::Thread(thread::current()));
-        Self(lists.into_iter().inspect(register).collect())
+        let register = |list: &Waiters| list.0.lock().insert(Waiter::Thread(thread::current()));
+        Self(lists.into_iter().map(|list| (list, register(list))).collect())
     }
 }
 
 impl Drop for WaiterRegistration<'_> {
     fn drop(&mut self) {
-        for list in &self.0 {
-            let id = thread::current().id();
-            let mut waiters = list.0.lock();
-            let is_own = |waiter: &Waiter| matches!(waiter, Waiter::Thread(it) if it.id() == id);
-            if let Some(at) = waiters.iter().position(is_own) {
-                waiters.swap_remove(at);
-            }
+        for (list, key) in &self.0 {
+            list.0.lock().remove(*key);
         }
     }
 }

@@ -9,6 +9,8 @@ pub(crate) mod event;
 pub(crate) mod group_wait;
 #[path = "../../../../../src/io/handoff/in_flight_limit.rs"]
 pub(crate) mod in_flight_limit;
+#[path = "../../../../../src/io/handoff/slab.rs"]
+pub(crate) mod slab;
 #[path = "../../../../../src/io/handoff/slot.rs"]
 pub(crate) mod slot;
 #[path = "../../../../../src/io/handoff/waiters.rs"]
