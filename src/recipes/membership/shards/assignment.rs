@@ -278,6 +278,45 @@ mod tests {
         }
     }
 
+    /// Returns the assignee of each item, in each of ten fleets.
+    fn assignees(item_count: usize, member_count: usize) -> Vec<BTreeMap<String, Placement>> {
+        let items = items(item_count);
+        let in_fleet = |fleet| {
+            let names = Vec::from_iter((0..member_count).map(|at| format!("host-{fleet}-{at}")));
+            let members =
+                names.iter().map(|name| Candidate { name, token: name, czxid: 0, items: &items });
+            place(&Vec::from_iter(members), &names[0])
+        };
+        (0..10).map(in_fleet).collect()
+    }
+
+    /// The page of `Shards` states these figures.
+    #[test]
+    fn item_that_raises_the_bound_moves_more_items_in_a_larger_fleet() {
+        for (item_count, member_count, expected) in [(64, 10, 1..=3), (160, 200, 45..=55)] {
+            let before = assignees(item_count, member_count);
+            let after = assignees(item_count + 1, member_count);
+            let moves = before.iter().zip(&after).flat_map(|(before, after)| {
+                before.iter().filter(|(item, it)| it.assignee != after[*item].assignee)
+            });
+            let mean = moves.count() / before.len();
+            assert!(expected.contains(&mean), "{mean} of {item_count}");
+        }
+    }
+
+    /// The page of `Shards` states these figures.
+    #[test]
+    fn members_without_an_item_are_rare_with_five_items_for_each() {
+        for (item_count, expected) in [(100, 25..=35), (500, 0..=1)] {
+            let fleets = assignees(item_count, 100);
+            let busy = |fleet: &BTreeMap<_, Placement>| {
+                BTreeSet::from_iter(fleet.values().map(|it| &it.assignee)).len()
+            };
+            let idle = 100 - fleets.iter().map(busy).sum::<usize>() / fleets.len();
+            assert!(expected.contains(&idle), "{idle} % with {item_count} items");
+        }
+    }
+
     #[test]
     fn newer_namesake_gets_the_share_and_moves_nothing_else() {
         let fleet = |names: &[&str]| {
