@@ -1,5 +1,6 @@
 //! Kept nodes, parties, partitioners and shards.
 
+mod crash_loops;
 mod kept_nodes;
 mod members;
 mod repeated_keeps;
