@@ -5,6 +5,7 @@ mod kept_nodes;
 mod lease;
 mod partitioner;
 mod shards;
+mod sick;
 mod terms;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ pub const ALL: &[Scenario<'static>] = &[
     ("kept-nodes", &kept_nodes::run),
     ("partitioner", &partitioner::run),
     ("shards", &shards::run),
+    ("sick-members", &sick::run),
 ];
 
 /// The time to recover. A process may have to finish a call (60 s) and a nap (40 s). A dead session
