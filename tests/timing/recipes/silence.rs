@@ -1,5 +1,6 @@
 //! A session turns silent: guards report their loss in time, and no call waits for it any longer.
 
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,8 +19,9 @@ use super::env::{
     promptly, wait_for,
 };
 use crate::in_virtual_time;
-use crate::support::proxy::Way;
+use crate::support::proxy::{Pick, Way};
 use crate::support::wait::eventually;
+use crate::support::wire::op as ops;
 
 /// The guard reports its loss within the session timeout. A server expires no session earlier.
 #[test]
@@ -345,11 +347,12 @@ fn members_are_not_present_in_a_silent_session_and_leave_at_once() {
 fn loss_of_the_guard_ends_a_fenced_write() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
-        let proxy = env.proxy();
+        let proxy = Arc::new(env.proxy());
         let client = env.through(&proxy).call_timeout(HOUR).connect().expect("serves");
         let guard = lock(&client).acquire().expect("free");
         let value = Modeled::<u32>::new(&client, "/n", Codec::text()).expect("legal");
-        proxy.black_hole();
+        let network = proxy.clone();
+        proxy.before(Way::ToServer, Pick::Op(ops::MULTI), 1, move || network.black_hole());
         let error = value.put_fenced(&1, &guard).expect_err("no reply");
         assert_eq!(error.applied(), Applied::Unknown, "{error}");
         let start = Instant::now();

@@ -2,7 +2,9 @@
 
 use zookeeper_blocking::recipes::value::Codec;
 use zookeeper_blocking::recipes::{Election, Modeled};
-use zookeeper_blocking::{Acl, Applied, Client, Code, Error, Loss, Version, op};
+use zookeeper_blocking::{
+    Acl, Applied, Client, Code, Error, Loss, Permissions, Result, Version, op,
+};
 
 use crate::fixtures::locks::{TestEnv, lock};
 use crate::fixtures::nodes::we;
@@ -34,23 +36,39 @@ fn leader_creates_and_sets_the_value_and_a_former_leader_does_neither() {
 }
 
 #[test]
-fn other_clients_may_act_between_the_set_and_the_create() {
+fn other_clients_may_act_between_the_read_and_the_write() {
     let env = TestEnv::new();
     let proxy = env.proxy();
     let client = env.through(&proxy).connect().expect("serves");
     let guard = lock(&client).acquire().expect("free");
     let other = env.client();
-    proxy.before(Way::ToServer, Pick::Op(ops::MULTI), 2, move || {
-        number(&other, "/raced").create(&0).expect("new");
-    });
-    number(&client, "/raced").put_fenced(&1, &guard).expect("held");
-    assert_eq!(number(&client, "/raced").get().expect("there").0, 1);
+    let changes: [fn(Modeled<u32>) -> Result<()>; 3] =
+        [|it| it.create(&0), |it| it.put(&0), |it| it.delete(Version::Any)];
+    for (n, change) in (1..).zip(changes) {
+        let other = number(&other, "/raced");
+        proxy.before(Way::ToServer, Pick::Op(ops::MULTI), 1, move || change(other).expect("open"));
+        number(&client, "/raced").put_fenced(&n, &guard).expect("held");
+        assert_eq!(number(&client, "/raced").get().expect("there").0, n);
+    }
     let (other, node) = (env.client(), guard.path().to_owned());
-    proxy.before(Way::ToServer, Pick::Op(ops::MULTI), 2, move || {
+    proxy.before(Way::ToServer, Pick::Op(ops::MULTI), 1, move || {
         other.delete(&node, Version::Any).expect("there");
     });
     assert!(number(&client, "/late").put_fenced(&1, &guard).expect_err("lost").is_lost());
     assert_eq!(client.exists("/late").expect("served"), None);
+}
+
+#[test]
+fn holder_that_may_not_read_the_node_still_writes_it() {
+    let env = TestEnv::new();
+    let owner = we(&env);
+    let acl = [Acl::creator_all(), Acl::world(Permissions::WRITE)];
+    owner.call(op::Create::new("/n").acl(acl)).expect("new");
+    let client = env.client();
+    let guard = lock(&client).acquire().expect("free");
+    number(&client, "/n").put_fenced(&1, &guard).expect("it may write");
+    owner.sync("/").expect("served");
+    assert_eq!(number(&owner, "/n").get().expect("readable").0, 1);
 }
 
 #[test]

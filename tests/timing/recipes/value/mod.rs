@@ -3,6 +3,7 @@
 mod basics;
 mod configurations;
 mod defaults;
+mod fenced;
 mod slow_updates;
 mod stored_numbers;
 
