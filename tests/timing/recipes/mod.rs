@@ -15,6 +15,7 @@ mod events;
 mod first_reads;
 mod leases;
 mod lock;
+mod lost_guard_calls;
 mod membership;
 mod outages;
 mod progress;
