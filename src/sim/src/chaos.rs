@@ -51,6 +51,8 @@ pub enum Fault {
     /// [`Ensemble::expire`], before the session's time is up. Real servers do not do that, and a
     /// guard cannot notice it in time.
     Expire,
+    /// [`Process::partition_from_zookeeper`].
+    PartitionFromZooKeeper,
 }
 
 impl Fault {
@@ -59,6 +61,7 @@ impl Fault {
         Self::Pause,
         Self::Kill,
         Self::Partition,
+        Self::PartitionFromZooKeeper,
         Self::Hold,
         Self::Delay,
         Self::Stall,
@@ -214,6 +217,7 @@ impl Chaos {
                 });
             }
             Fault::Partition => process.partition(time),
+            Fault::PartitionFromZooKeeper => process.partition_from_zookeeper(time),
             Fault::Hold => process.hold(direction, time),
             Fault::Delay => process.delay(direction, time / (2 + number % 20) as u32, time),
             Fault::Stall => process.stall(time),

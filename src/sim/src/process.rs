@@ -204,6 +204,20 @@ impl Process {
         self.hold(Direction::ToClient, duration);
     }
 
+    /// Like [`partition`](Self::partition), but only between the process and the ensembles. The
+    /// process loses its locks while its own clients and peers still reach it, which is how a
+    /// service gets two primaries.
+    ///
+    /// It does not affect connections through a [`Proxy`](zookeeper_blocking::testing::Proxy), which
+    /// has its own `partition`.
+    pub fn partition_from_zookeeper(self, duration: Duration) {
+        self.inject_fault(format_args!("is cut off from ZooKeeper for {duration:?}"), |kernel| {
+            let until = kernel.deadline_after(duration);
+            let link = &mut kernel.processes[self.0].link_faults;
+            link.ensembles_held_until = link.ensembles_held_until.max(until);
+        });
+    }
+
     /// Holds back what the process sends (`ToServer`) or receives (`ToClient`), including the bytes
     /// in transit. They arrive afterwards, even if the sender has closed the connection.
     pub fn hold(self, direction: Direction, duration: Duration) {

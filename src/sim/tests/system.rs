@@ -5,11 +5,12 @@
 use std::collections::HashSet;
 use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
-use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Arc, Barrier, Condvar, Mutex, mpsc};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant, SystemTime};
 
+use zookeeper_blocking::recipes::Lock;
 use zookeeper_blocking::testing::{Direction, Ensemble, Operation, Trigger};
 use zookeeper_blocking::{Applied, CreateMode};
 use zookeeper_sim::{Fault, Process, Sim, check};
@@ -25,14 +26,16 @@ fn assert_about(time: Duration, seconds: f64) {
 /// Starts a process that sends back what it gets.
 fn echo(sim: Sim) -> (Process, SocketAddr) {
     let address = SocketAddr::from(([127, 0, 0, 1], 7));
-    let process = sim.process("echo", move || {
-        for stream in TcpListener::bind(address).unwrap().incoming() {
-            let mut stream = stream.unwrap();
-            thread::spawn(move || std::io::copy(&mut stream.try_clone()?, &mut stream));
-        }
-    });
+    let process = sim.process("echo", move || serve_echo(address));
     sleep(SECOND);
     (process, address)
+}
+
+fn serve_echo(address: SocketAddr) {
+    for stream in TcpListener::bind(address).unwrap().incoming() {
+        let mut stream = stream.unwrap();
+        thread::spawn(move || std::io::copy(&mut stream.try_clone()?, &mut stream));
+    }
 }
 
 fn exchange(stream: &mut TcpStream) -> std::io::Result<()> {
@@ -232,6 +235,63 @@ fn nothing_reaches_the_real_network() {
         assert!(("LOCALHOST", 1).to_socket_addrs().is_err());
         let _first = TcpListener::bind(address).unwrap();
         assert_eq!(TcpListener::bind(address).unwrap_err().kind(), ErrorKind::AddrInUse);
+    });
+}
+
+/// Starts a process that serves `echo`, and sets the flag while it holds a lock.
+fn echo_under_lock(sim: Sim, zk: &'static Ensemble) -> (Process, SocketAddr, &'static AtomicBool) {
+    let address = SocketAddr::from(([127, 0, 0, 1], 7));
+    let is_held = &*Box::leak(Box::new(AtomicBool::new(false)));
+    let process = sim.process("holder", move || {
+        thread::spawn(move || serve_echo(address));
+        let lock = Lock::new(&zk.client().unwrap(), "/lock").unwrap();
+        loop {
+            let guard = lock.acquire_timeout(Duration::MAX).unwrap();
+            is_held.store(true, SeqCst);
+            guard.wait_lost(Duration::MAX);
+            is_held.store(false, SeqCst);
+        }
+    });
+    sim.eventually("it holds the lock", 5 * SECOND, || is_held.load(SeqCst));
+    (process, address, is_held)
+}
+
+#[test]
+fn process_that_is_cut_off_from_zookeeper_loses_its_session_and_still_serves() {
+    check(10, |sim| {
+        let zk = sim.ensemble(Ensemble::builder().members(3));
+        let (holder, address, is_held) = echo_under_lock(sim, zk);
+        let ends_by_itself = sim.chance(0.5);
+        holder.partition_from_zookeeper(if ends_by_itself { 40 * SECOND } else { Duration::MAX });
+        let began = sim.now();
+        for _ in 0..30 {
+            exchange(&mut TcpStream::connect(address).unwrap()).unwrap();
+            sleep(SECOND);
+        }
+        assert!(sim.now() - began < 36 * SECOND && !is_held.load(SeqCst));
+        assert!(zk.sessions().is_empty());
+        if !ends_by_itself {
+            sim.heal();
+        }
+        sim.eventually("it holds the lock again", 30 * SECOND, || is_held.load(SeqCst));
+    });
+}
+
+#[test]
+fn usual_chaos_cuts_a_process_off_from_zookeeper_alone() {
+    assert!(Fault::USUAL.contains(&Fault::PartitionFromZooKeeper));
+    check(20, |sim| {
+        let (_, address, is_held) = echo_under_lock(sim, sim.ensemble(Ensemble::builder()));
+        thread::spawn(move || {
+            loop {
+                let began = sim.now();
+                exchange(&mut TcpStream::connect(address).unwrap()).unwrap();
+                assert!(sim.now() - began < SECOND);
+                sim.sometimes("it serves without its lock", !is_held.load(SeqCst));
+                sleep(2 * SECOND);
+            }
+        });
+        sim.chaos(100 * SECOND, &[Fault::PartitionFromZooKeeper]);
     });
 }
 

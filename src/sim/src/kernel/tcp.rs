@@ -46,6 +46,8 @@ impl FlowFaults {
 pub(crate) struct LinkFaults {
     pub(crate) outgoing: FlowFaults,
     pub(crate) incoming: FlowFaults,
+    /// Until this time, nothing passes between the process and an ensemble.
+    pub(crate) ensembles_held_until: Nanos,
 }
 
 impl Kernel {
@@ -86,8 +88,11 @@ impl Kernel {
             .files
             .iter()
             .filter(|it| matches!(it.file, File::Listener(address, _) if address.port() == port));
-        let mut owners = listeners.map(|it| it.owner);
-        owners.find(|id| *id != super::SCENARIO_PROCESS && !self.processes[*id].is_under_test)
+        listeners.map(|it| it.owner).find(|id| self.is_ensemble(*id))
+    }
+
+    fn is_ensemble(&self, process: ProcessId) -> bool {
+        process != super::SCENARIO_PROCESS && !self.processes[process].is_under_test
     }
 
     fn next_free_port(&mut self) -> u16 {
@@ -274,7 +279,15 @@ impl Kernel {
         if from == to {
             return Default::default();
         }
-        [self.processes[from].link_faults.outgoing, self.processes[to].link_faults.incoming]
+        let towards = |other, link: &LinkFaults, mut flow: FlowFaults| {
+            if self.is_ensemble(other) {
+                flow.held_until = flow.held_until.max(link.ensembles_held_until);
+            }
+            flow
+        };
+        let sender = &self.processes[from].link_faults;
+        let receiver = &self.processes[to].link_faults;
+        [towards(to, sender, sender.outgoing), towards(from, receiver, receiver.incoming)]
     }
 
     /// Returns when a segment that is sent now has passed the links of limited bandwidth.
