@@ -3,6 +3,7 @@
 
 mod caches;
 mod client;
+mod database;
 mod failover;
 mod load;
 mod locks;
@@ -12,6 +13,15 @@ mod queues;
 use zookeeper_sim::Scenario;
 
 pub fn all() -> Vec<Scenario<'static>> {
-    [locks::ALL, members::ALL, queues::ALL, caches::ALL, client::ALL, load::ALL, failover::ALL]
-        .concat()
+    [
+        locks::ALL,
+        members::ALL,
+        queues::ALL,
+        caches::ALL,
+        client::ALL,
+        load::ALL,
+        failover::ALL,
+        database::ALL,
+    ]
+    .concat()
 }

@@ -5,6 +5,7 @@ mod caches;
 mod client;
 mod consumers;
 mod contention;
+mod demotions;
 mod endless_loops;
 mod fleets;
 mod kept_state;
