@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use zookeeper_blocking::recipes::election::CloseMode;
 use zookeeper_blocking::recipes::membership::{Member, Membership};
-use zookeeper_blocking::recipes::{Election, Latch, Party, lock::Hold};
+use zookeeper_blocking::recipes::{Election, Latch, Modeled, Party, value::Codec};
 use zookeeper_blocking::testing::{Ensemble, Fault, Operation, Trigger};
-use zookeeper_blocking::{Acl, Client, Code, Error, Result};
+use zookeeper_blocking::{Acl, Client, Result};
 
 use super::{LIMIT, only_writer_of, text_of};
 use crate::in_virtual_time;
@@ -29,7 +29,7 @@ fn leader_that_may_not_write_the_plan_reports_that_and_lets_another_lead() {
         assert!(writes <= 7, "{writes} refused writes in a minute");
 
         let _bob = take_part(&writer, "bob").expect("started");
-        eventually("bob leads", LIMIT, || text_of(servers, "/app/plan") == "bob leads ann and bob");
+        eventually("bob leads", LIMIT, || text_of(servers, "/app/plan") == "bob leads [ann, bob]");
     });
 }
 
@@ -41,14 +41,14 @@ fn leader_repeats_a_lost_write_in_the_same_term() {
             let network = servers.proxy().expect("a port");
             let (_member, latch) =
                 take_part(&network.client().expect("serves"), "ann").expect("started");
-            eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads ann");
+            eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads [ann]");
             let term = latch.fence().expect("it leads");
 
             let lost = network.once(Trigger::new(Operation::Transaction, "/app/plan"), fault);
             let _bob = take_part(&servers.client().expect("serves"), "bob").expect("started");
             lost.wait(LIMIT).expect("it writes");
             sleep(Duration::from_secs(5));
-            assert_eq!(text_of(servers, "/app/plan"), "ann leads ann and bob");
+            assert_eq!(text_of(servers, "/app/plan"), "ann leads [ann, bob]");
             assert_eq!(latch.fence(), Some(term));
         });
     }
@@ -66,7 +66,7 @@ fn leader_that_may_not_read_the_members_reports_that_and_lets_another_lead() {
         assert!(failure.to_string().contains("/app/members"), "{failure}");
 
         let _bob = take_part(&reader, "bob").expect("started");
-        eventually("bob leads", LIMIT, || text_of(servers, "/app/plan") == "bob leads bob");
+        eventually("bob leads", LIMIT, || text_of(servers, "/app/plan") == "bob leads [bob]");
     });
 }
 
@@ -75,12 +75,12 @@ fn member_that_has_restarted_is_named_once() {
     in_virtual_time(|sim| {
         let servers = sim.ensemble(Ensemble::builder());
         let _ann = take_part(&servers.client().expect("serves"), "ann").expect("started");
-        eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads ann");
+        eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads [ann]");
         // The session of the first process has not expired yet.
         let _bobs = [(); 2].map(|()| take_part(&servers.client().expect("serves"), "bob"));
         sleep(Duration::from_secs(5));
         assert_eq!(servers.children("/app/members").expect("there").len(), 3);
-        assert_eq!(text_of(servers, "/app/plan"), "ann leads ann and bob");
+        assert_eq!(text_of(servers, "/app/plan"), "ann leads [ann, bob]");
     });
 }
 
@@ -90,7 +90,7 @@ fn read_of_the_members_does_not_hold_up_a_close_in_an_outage() {
         let servers = sim.ensemble(Ensemble::builder());
         let (_member, latch) =
             take_part(&servers.client().expect("serves"), "ann").expect("started");
-        eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads ann");
+        eventually("ann leads", LIMIT, || text_of(servers, "/app/plan") == "ann leads [ann]");
         sleep(Duration::from_secs(1));
         servers.members().iter().for_each(|member| member.stop().expect("it runs"));
         sleep(Duration::from_secs(20));

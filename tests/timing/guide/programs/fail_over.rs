@@ -1,28 +1,50 @@
-const PARENT: &str = "/database";
 const FLAG: &str = "/database/primary";
+const SECOND: Duration = Duration::from_secs(1);
 
-/// Repeats the write while its error is temporary and this process leads.
-fn switch(leadership: &Hold, database: &str) -> Result<()> {
-    loop {
-        match write_flag(leadership, database) {
-            Err(error) if is_temporary(&error) && !leadership.wait_stop(Duration::from_millis(100)) => {}
-            done => return done,
-        }
+/// Stands in for your database, which runs next to its supervisor.
+#[derive(Default)]
+struct Database(Mutex<Option<Instant>>);
+
+impl Database {
+    fn accept_writes_until(&self, deadline: Instant) {
+        *self.0.lock().unwrap() = Some(deadline);
+    }
+    fn reject_writes(&self) {
+        *self.0.lock().unwrap() = None;
+    }
+    fn accepts_writes(&self) -> bool {
+        self.0.lock().unwrap().is_some_and(|deadline| Instant::now() < deadline)
     }
 }
 
-/// Whether a repeat can succeed: after an outage, or after an earlier attempt has arrived late.
-fn is_temporary(error: &Error) -> bool {
-    error.is_transient() || matches!(error.code(), Some(Code::BadVersion | Code::NodeExists))
+fn lead(leadership: &Leadership, database: &Database, supervise: impl FnOnce() + Send) {
+    thread::scope(|threads| {
+        let work = threads.spawn(supervise); // Its calls can block for 30 s.
+        while !work.is_finished() && let Some(deadline) = leadership.deadline() {
+            database.accept_writes_until(deadline);
+            leadership.wait_lost(SECOND);
+        }
+        database.reject_writes();
+    });
 }
 
-fn write_flag(leadership: &Hold, database: &str) -> Result<()> {
-    let write = match leadership.session().exists(FLAG)? {
-        Some(stat) => leadership.transaction().set_data(FLAG, database, stat.version),
-        None => {
-            leadership.session().ensure_path(PARENT)?; // A transaction creates no parents.
-            leadership.transaction().create(FLAG, database)
+fn supervise(leadership: &Leadership, flag: &Modeled<String>, name: &str) {
+    while let Err(error) = flag.put_fenced(&name.to_owned(), leadership) {
+        if leadership.wait_stop(SECOND) {
+            return;
+        } else if !error.is_transient() {
+            return leadership.step_down(error);
         }
-    };
-    write.commit().map(drop)
+    }
+    while !leadership.wait_stop(SECOND) {
+        // Check the database, and step down if it is unhealthy.
+    }
+}
+
+fn stand_by(zk: &Client, name: &'static str, database: Arc<Database>) -> Result<Latch> {
+    let flag = Modeled::new(zk, FLAG, Codec::text())?;
+    Election::new(zk, "/database/leader")?.latch(move |leadership| {
+        let Some(leadership) = leadership else { return };
+        lead(leadership, &database, || supervise(leadership, &flag, name));
+    })
 }
