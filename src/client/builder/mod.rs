@@ -442,6 +442,12 @@ impl ClientBuilder {
     /// [`Client::detach`] or [`Client::session_credentials`], possibly of another process. If the
     /// session has expired, [`connect`](Self::connect) fails with [`Error::SessionExpired`].
     ///
+    /// **Recipes do not adopt the session's old nodes**, so a lock or a latch waits behind its own
+    /// old node for as long as the session lives. Find those nodes with [`Client::get_ephemerals`],
+    /// and delete them. To go on leading instead, keep the guard's
+    /// [`Sequencer`](crate::recipes::lock::Sequencer), write through its `transaction`, and check
+    /// [`Session::is_sure`](crate::Session::is_sure).
+    ///
     /// The [session timeout](Self::session_timeout) is at most the timeout that the session was
     /// [created with](SessionCredentials::timeout). **If the credentials do not contain that
     /// original timeout, do not request a longer timeout.** The servers grant the longer timeout,
