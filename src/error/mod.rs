@@ -152,7 +152,23 @@ pub enum Applied {
 /// You can handle most errors through their methods: [`code`](Self::code) says why the server
 /// rejected a request, `is_transient` whether a retry may succeed, and [`applied`](Self::applied)
 /// whether a failed write may have taken effect anyway. [`guide::errors`](crate::guide::errors)
-/// shows how to use them. The variants are grouped by what you can do next:
+/// shows how to use them.
+///
+/// ```
+/// # let Some(connect_string) = zookeeper_blocking::example_server() else { return Ok(()) };
+/// use zookeeper_blocking::{Applied, Client, CreateMode};
+///
+/// let zk = Client::connect(connect_string)?;
+/// match zk.create("/order-4711", "", CreateMode::Persistent) {
+///     Ok(_) => println!("created"),
+///     Err(error) if error.is_node_exists() => println!("it exists already"),
+///     Err(error) if error.applied() == Applied::Unknown => println!("read it to find out"),
+///     Err(error) => return Err(error),
+/// }
+/// # Ok::<(), zookeeper_blocking::Error>(())
+/// ```
+///
+/// The variants are grouped by what you can do next:
 ///
 /// | error | meaning | was the request applied? |
 /// |---|---|---|
