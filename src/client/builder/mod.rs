@@ -69,15 +69,29 @@ pub enum ExpiryPolicy {
 /// # Ok::<(), zookeeper_blocking::Error>(())
 /// ```
 ///
+/// | to | use |
+/// |---|---|
+/// | keep locks through longer outages, or free them sooner after a crash | [`session_timeout`](Self::session_timeout) |
+/// | limit how long it waits | [`connect_timeout`](Self::connect_timeout), [`call_timeout`](Self::call_timeout), [`close_timeout`](Self::close_timeout) |
+/// | authenticate and encrypt | [`auth`](Self::auth), `sasl`, `tls`, `java_config` |
+/// | choose among the servers | [`shuffle`](Self::shuffle), [`prefer_first_hosts`](Self::prefer_first_hosts), [`read_only`](Self::read_only) |
+/// | decide what happens in an outage | [`when_disconnected`](Self::when_disconnected), [`retry`](Self::retry), [`expiry_policy`](Self::expiry_policy) |
+/// | observe the client | [`name`](Self::name), [`on_state`](Self::on_state), [`monitor`](Self::monitor) |
+/// | limit memory and load | [`max_in_flight`](Self::max_in_flight), [`max_unsent_bytes`](Self::max_unsent_bytes), [`when_full`](Self::when_full), [`max_request`](Self::max_request), [`max_reply`](Self::max_reply), [`reread_budget`](Self::reread_budget), [`stack_size`](Self::stack_size) |
+/// | change which requests it sends | [`merge_reads`](Self::merge_reads), [`sync_heartbeats`](Self::sync_heartbeats), [`forbid_writes`](Self::forbid_writes) |
+/// | continue another client's session | [`attach`](Self::attach) |
+/// | finish, with or without waiting for a server | [`connect`](Self::connect), [`start`](Self::start) |
+///
 /// # The hosts
 /// Host names are resolved again for each connection. If a lookup fails, the client falls back on
 /// the name's last known addresses, but only to resume its session and only for one session
 /// timeout, because they may belong to another ensemble by now. A new session needs a name that
 /// resolves.
 ///
-/// All hosts must belong to one ensemble. If its server looks standalone or a session expired too
-/// early, the client checks this 10 s after connecting. It logs a warning only when it has proof of
-/// a mix-up, meaning a standalone server listed with any other server, or two leaders of one epoch.
+/// All hosts must belong to one ensemble. The client logs a warning if it finds proof that they do
+/// not: a standalone server that is listed with another server, or two leaders of one epoch. It
+/// looks for that 10 s after connecting, and only if it has a reason, such as a server that looks
+/// standalone or a session that expired too early.
 ///
 /// Servers that have lost their data reject a client that has seen later transactions. If all hosts
 /// are behind in this way, the session expires after the session timeout. While a host is down,
