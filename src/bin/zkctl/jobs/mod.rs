@@ -7,9 +7,12 @@
 //! | which options does a job have? | [`args`] |
 //! | how long may a job go on, and when is the lock released? | [`supervisor`], with [`required_node`] |
 //! | in which state is a job, and which signal follows from it? | [`processes`] |
+//! | which processes belong to a job? | [`job`], [`members`], [`timeouts`]; all that run: [`process_table`] |
 //! | who gets a signal on Linux, and what is a daemon? | [`tree`] |
 //! | who gets it on other systems, and without /proc? | [`group`] |
 //! | what happens if zkctl is stopped or killed? | [`deadline`]; the subreaper in [`tree`], or the [`watchdog`] |
+//! | how does zkctl start a helper process, and talk to it? | [`programs`], [`messages`] |
+//! | what if a job in the background uses the terminal? | [`background`] |
 
 mod args;
 mod background;

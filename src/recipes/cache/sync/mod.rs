@@ -14,7 +14,7 @@
 //! also compared with the server now and then, within the client's [`budget`].
 //!
 //! Some servers have no persistent watches. There each node has two one-shot watches
-//! ([`OneShotWatches`]), and each read sets its watch again.
+//! ([`one_shot_watches`]), and each read sets its watch again.
 //!
 //! With a pattern, only the nodes that match and those above them are read, and the order of
 //! transactions is kept: see [`history`](crate::recipes::cache::history).
