@@ -98,6 +98,7 @@ impl ShardMember {
     /// # Blocking
     /// Up to the client's call timeout (30 s by default). It waits for a server only while the
     /// session is not [silent](crate::Loss::Silence).
+    #[doc(alias("leave"))]
     pub fn close(self) -> Result<()> {
         self.close_until(self.target.deadline())
     }
