@@ -8,18 +8,12 @@ use std::time::{Duration, Instant};
 
 use zookeeper_blocking::CancellationToken;
 use zookeeper_blocking::recipes::Counter;
-use zookeeper_blocking::recipes::queue::HeldItem;
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, await_children, children, items, ms, patience, promptly};
-use super::workers::{HandlerResult, JobLog, Pool, queues, secs, with_jobs};
+use super::workers::{HandlerResult, JobLog, Pool, defer, queues, secs, with_jobs};
 use crate::in_virtual_time;
 use crate::support::wait::{eventually, within};
-
-fn defer(item: &HeldItem, delay: Duration) -> HandlerResult {
-    item.defer(delay);
-    Ok(())
-}
 
 #[test]
 fn idle_thread_gets_the_same_hold_again_and_earlier_additions_are_dropped() {

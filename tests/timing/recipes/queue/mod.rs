@@ -10,6 +10,7 @@ mod interrupted_handlers;
 mod items_in_doubt;
 mod pools;
 mod returning_items;
+mod sick_processes;
 mod stale_names;
 mod stops;
 mod workers;

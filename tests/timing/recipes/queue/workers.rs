@@ -18,6 +18,11 @@ pub(super) const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
+pub(super) fn defer(item: &HeldItem, delay: Duration) -> HandlerResult {
+    item.defer(delay);
+    Ok(())
+}
+
 pub(super) fn queues(client: &Client) -> [LockingQueue; 2] {
     ["/jobs", "/dead"].map(|path| LockingQueue::new(client, path).expect("legal"))
 }
