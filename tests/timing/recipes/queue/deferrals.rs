@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use zookeeper_blocking::CancellationToken;
 use zookeeper_blocking::recipes::Counter;
+use zookeeper_blocking::{CancellationToken, Version};
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, await_children, children, items, ms, patience, promptly};
@@ -195,5 +195,25 @@ fn handler_that_defers_during_an_outage_of_its_database_makes_no_dead_letter() {
         is_down.store(false, Ordering::SeqCst);
         await_children(&env, "/jobs/entries", 0);
         assert!(items(&env, "/dead").is_empty());
+    });
+}
+
+#[test]
+fn deferred_job_that_was_purged_does_not_run_again() {
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("purged", 3), ("kept", 1)]);
+        let client = env.client();
+        let end = Instant::now() + secs(5);
+        let log = JobLog::default();
+        let done = log.clone();
+        let _pool = Pool::new(4, 5).start(&client, move |item| {
+            if Instant::now() < end { defer(item, secs(10)) } else { done.record(item.data()) }
+        });
+        eventually("the deferrals", secs(5), || client.stats().jobs.parked == 4);
+        for name in &children(&env, "/jobs/entries")[..3] {
+            client.delete(&format!("/jobs/entries/{name}"), Version::Any).expect("there");
+        }
+        await_children(&env, "/jobs/taken", 0);
+        assert_eq!(log.jobs(), ["kept"]);
     });
 }
