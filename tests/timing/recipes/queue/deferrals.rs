@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use zookeeper_blocking::recipes::Counter;
+use zookeeper_blocking::recipes::queue::Item;
 use zookeeper_blocking::{CancellationToken, Version};
 use zookeeper_sim::Sim;
 
@@ -215,5 +216,42 @@ fn deferred_job_that_was_purged_does_not_run_again() {
         }
         await_children(&env, "/jobs/taken", 0);
         assert_eq!(log.jobs(), ["kept"]);
+    });
+}
+
+#[test]
+fn urgent_job_keeps_its_priority_while_slow_jobs_are_deferred_too() {
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("slow", 60)]);
+        let client = env.client();
+        let log = JobLog::default();
+        let seen = log.clone();
+        let _pool = Pool::new(1, 5).start(&client, move |item| {
+            seen.record(item.data())?;
+            if item.data() == b"slow" {
+                thread::sleep(secs(1));
+            }
+            defer(item, ms(1_500))
+        });
+        thread::sleep(secs(5));
+        queues(&client)[0].put(Item::new("urgent").priority(0)).expect("put");
+        eventually("three calls", secs(15), || log.count("urgent") == 3);
+    });
+}
+
+#[test]
+fn urgent_jobs_that_are_deferred_slowly_do_not_starve_the_others() {
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("other", 10)]);
+        let client = env.client();
+        queues(&client)[0].put_many(vec![Item::new("urgent").priority(0); 10]).expect("put");
+        let log = JobLog::default();
+        let seen = log.clone();
+        let _pool = Pool::new(1, 5).start(&client, move |item| {
+            seen.record(item.data())?;
+            thread::sleep(secs(1));
+            defer(item, if item.data() == b"urgent" { ms(1_500) } else { HOUR })
+        });
+        eventually("a call for each other job", secs(90), || log.count("other") == 10);
     });
 }
