@@ -255,3 +255,40 @@ fn urgent_jobs_that_are_deferred_slowly_do_not_starve_the_others() {
         eventually("a call for each other job", secs(90), || log.count("other") == 10);
     });
 }
+
+#[test]
+fn hold_that_no_handler_has_seen_is_no_delivery_even_without_dead_letters() {
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("job", 6)]);
+        let [jobs, _] = queues(&env.client());
+        let (begin, begun) = channel();
+        let consumer = jobs.consumer(move |item| {
+            begin.send(())?;
+            item.wait_stop(HOUR);
+            HandlerResult::Ok(())
+        });
+        let consumer = consumer.batch(6).start().expect("a thread");
+        begun.recv_timeout(patience()).expect("the first job");
+        consumer.close().expect("ended");
+        await_children(&env, "/jobs/taken", 0);
+        let held = jobs.get_many(6).expect("returned");
+        assert_eq!(Vec::from_iter(held.iter().map(|it| it.delivery_count())), [Some(1); 6]);
+    });
+}
+
+#[test]
+fn jobs_that_are_only_deferred_stay_on_their_first_delivery_without_dead_letters() {
+    in_virtual_time(|sim| {
+        let env = with_jobs(sim, &[("job", 60)]);
+        let log = JobLog::default();
+        let seen = log.clone();
+        let pool = queues(&env.client())[0].consumer_pool(4, move |item| {
+            seen.record(format!("{:?}", item.delivery_count()).as_bytes())?;
+            thread::sleep(ms(2));
+            if seen.jobs().len() <= 180 { defer(item, ms(100)) } else { Ok(()) }
+        });
+        let _pool = pool.start().expect("threads");
+        eventually("an empty queue", HOUR, || children(&env, "/jobs/entries").is_empty());
+        assert_eq!(log.count("Some(1)"), 240);
+    });
+}
