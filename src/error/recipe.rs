@@ -64,8 +64,12 @@ pub enum RecipeError {
         /// The reason that the listener gave, or `the listener panicked`.
         reason: Box<str>,
     },
-    /// A queue is protected, but this client may not read its ACL or the digests in it. A new node
-    /// would therefore be open; see [protected queues](crate::recipes::queue#protected-queues).
-    #[error("the queue is protected, but this client cannot see its ACL; name it with `acl`")]
+    /// The path of a queue or of [`Shards`](crate::recipes::Shards) is protected, but this client may
+    /// not read its ACL or the digests in it. A new node would therefore be open; see [protected
+    /// queues](crate::recipes::queue#protected-queues).
+    #[error(
+        "the path is protected, but this client cannot see its ACL; use credentials with ADMIN, \
+         or name the ACL with `acl`"
+    )]
     HiddenAcl,
 }

@@ -3,6 +3,7 @@
 //! | file | what it contains |
 //! |---|---|
 //! | [`target`] | what each recipe's handle contains: a client, a path, an ACL |
+//! | [`inherited_acl`] | the ACL of a new node below a protected path |
 //! | [`protected_node`] | an ephemeral node with a unique name, which is found again after a lost reply, and its fence |
 //! | [`named_node`] | the same, with a given name |
 //! | [`held_node`], [`node_probe`] | whether such a node is still held: the state of every guard |
@@ -40,6 +41,7 @@ pub(crate) mod children;
 pub(crate) mod clock;
 pub(crate) mod freshness;
 pub(crate) mod held_node;
+pub(crate) mod inherited_acl;
 pub(crate) mod json;
 pub(crate) mod lost_guards;
 pub(crate) mod name_style;

@@ -48,8 +48,8 @@ fn merge_overwrites_other_sequential_nodes_and_a_mirror_replaces_items() {
     Terminal::new().shows(
         "
         $ zkctl queue put /q old && zkctl create -s /q/n- old && zkctl export /q > $TMP/backup
-        /q/n-0000000001
-        $ zkctl set /q/n-0000000001 new && zkctl import -qf $TMP/backup && zkctl get /q/n-0000000001
+        /q/n-0000000002
+        $ zkctl set /q/n-0000000002 new && zkctl import -qf $TMP/backup && zkctl get /q/n-0000000002
         old
         $ zkctl rm -r /q && zkctl queue put /q new && zkctl mirror -q @$TMP/backup /q && zkctl queue take /q
         old

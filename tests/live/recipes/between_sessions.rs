@@ -51,7 +51,7 @@ fn what_recipes_ask_while_the_session_ends_is_answered_in_the_next() {
 fn what_was_done_when_the_session_ended_is_no_error() {
     type Work = fn(&Client) -> Result<()>;
     let works: [(&str, i32, usize, Work); 3] = [
-        ("the queue's node is created", op::CREATE, 2, |zk| {
+        ("the queue's node is created", op::CREATE, 1, |zk| {
             Queue::new(zk, "/queue")?.put("item").map(drop)
         }),
         ("a count is created", op::CREATE, 1, |zk| {

@@ -4,6 +4,7 @@
 use std::thread;
 use std::time::Duration;
 
+use zookeeper_blocking::Acl;
 use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::queue::{Item, QueueKind};
 use zookeeper_blocking::recipes::{
@@ -104,8 +105,9 @@ fn queues_cost_few_round_trips_however_many_items() {
         for (queue, item) in [(plain, Item::new("x")), (delays, Item::new("x").delay(ms(0)))] {
             queue.put(item.clone()).expect("put");
             queue.take().expect("there");
-            assert_eq!(trips(&proxy, || queue.put(item.clone()).expect("put")), 1);
-            assert_eq!(trips(&proxy, || queue.put_many(vec![item; 100]).expect("put")), 1);
+            assert_eq!(trips(&proxy, || queue.put(item.clone()).expect("put")), 2, "with the ACL");
+            let named = queue.clone().acl([Acl::open()]);
+            assert_eq!(trips(&proxy, || named.put_many(vec![item; 100]).expect("put")), 1);
             assert_eq!(trips(&proxy, || queue.take().expect("there")), 3);
             let all = || assert_eq!(queue.try_take_many(100).expect("answered").len(), 100);
             assert_eq!(trips(&proxy, all), 2, "the handle has their names");
@@ -120,7 +122,7 @@ fn locking_queue_costs_few_round_trips_however_many_items() {
         let queue = LockingQueue::new(&client, "/few").expect("legal");
         queue.put_many(["1", "2"]).expect("put");
         queue.get().expect("there").consume().expect("held");
-        assert_eq!(trips(&proxy, || queue.put("3").expect("put")), 1);
+        assert_eq!(trips(&proxy, || queue.put("3").expect("put")), 2, "with the ACL");
         let mut held = None;
         assert_eq!(trips(&proxy, || held = queue.get().ok()), 3);
         assert_eq!(trips(&proxy, || held.expect("there").consume().expect("held")), 1);
@@ -242,7 +244,9 @@ fn lock_costs_one_round_trip_and_its_release_one() {
 fn bounded_put_costs_two_round_trips_and_one_without_a_check_where_there_is_ample_room() {
     in_virtual_time(|sim| {
         let env = TestEnv::new(sim);
-        let queue = |client, most| Queue::new(client, "/a/queue").expect("legal").max_items(most);
+        let queue = |client, most| {
+            Queue::new(client, "/a/queue").expect("legal").acl([Acl::open()]).max_items(most)
+        };
         let proxy = env.proxy().near();
         let client = env.through(&proxy).connect().expect("serves");
         queue(&client, 9).put("first").expect("room");

@@ -14,7 +14,7 @@ use zookeeper_blocking::recipes::{
 };
 use zookeeper_blocking::testing::Direction;
 use zookeeper_blocking::{
-    Applied, CancellationToken, Client, CreateMode, RecipeError, Result, Version, op,
+    Acl, Applied, CancellationToken, Client, CreateMode, RecipeError, Result, Version, op,
 };
 
 use super::env::{
@@ -162,7 +162,8 @@ fn steps_end_in_an_outage() {
 fn write_that_is_cut_off_after_the_cancel_may_have_been_applied() {
     let writes: [Call; 2] = [
         |zk| zk.set_data("/count", "1", Version::Any).map(drop),
-        |zk| Queue::new(zk, "/queue")?.put("1").map(drop),
+        // With a named ACL, the write is the put's first request.
+        |zk| Queue::new(zk, "/queue")?.acl([Acl::open()]).put("1").map(drop),
     ];
     for write in writes {
         in_virtual_time(|sim| {

@@ -17,6 +17,7 @@ use crate::proto::acl::Acl;
 use crate::proto::code::Code;
 use crate::proto::stat::Stat;
 use crate::recipes::common::clock;
+use crate::recipes::common::inherited_acl::{self, SeenAcl};
 use crate::recipes::common::target::Target;
 use crate::recipes::queue::acls;
 use crate::recipes::queue::calls::removal::{NodeRemoval, OPS_WITH_HOLD};
@@ -153,7 +154,7 @@ impl BulkMove<'_> {
         session: &Session,
         call: &Call<'_>,
     ) -> Result<(VecDeque<Node>, usize)> {
-        let ItemStore { target, acls: source_acls, .. } = self.source;
+        let target = &self.source.target;
         let path = |entry: &QueueEntry| target.below(&entry.name);
         let replies = read_all(session, window.iter().map(|it| op::GetAcl::new(path(it))), call)?;
         let mut room = session.scope().max_request / 2;
@@ -182,8 +183,7 @@ impl BulkMove<'_> {
             return Ok((VecDeque::new(), read_count));
         }
 
-        let destination =
-            Destination::prepare(self.destination, target, source_acls, session, call)?;
+        let destination = Destination::prepare(self.destination, target, session, call)?;
         let reads = found.iter().map(|(_, entry, ..)| op::GetData::new(path(entry)));
         let replies = read_all(session, reads, call)?;
         let mut nodes = VecDeque::new();
@@ -271,7 +271,7 @@ impl BulkMove<'_> {
                 Err(error @ Error::Transaction { index, code, .. }) => {
                     receipt.note_absent();
                     match code {
-                        Code::NoNode if index == 0 => self.source.ensure_holds(self.holds, call)?,
+                        Code::NoNode if index == 0 => self.ensure_holds(call)?,
                         Code::NoNode | Code::BadVersion | Code::NodeExists
                             if index < removal_count =>
                         {
@@ -297,6 +297,18 @@ impl BulkMove<'_> {
             renew_if_due(&self.source.target.client, &last.path);
         }
         Ok(Outcome::Moved)
+    }
+
+    /// Creates the parent of the holds. A named ACL is meant for the destination, and must not lock
+    /// the consumers out of an open source.
+    fn ensure_holds(&self, call: &Call<'_>) -> Result<()> {
+        if self.holds.has_named_acl
+            && let SeenAcl::Whole(acl) = inherited_acl::read(&self.source.target, call)?
+            && inherited_acl::is_open(&acl)
+        {
+            return self.holds.with_acl(acl).ensure(call, &self.holds.path);
+        }
+        self.source.ensure_holds(self.holds, call)
     }
 }
 

@@ -178,3 +178,43 @@ fn first_consumer_needs_no_admin_and_a_producer_has_protected_its_holds() {
     ops.delete("/jobs/taken", Version::Any).expect("empty");
     take().expect("allowed");
 }
+
+#[test]
+fn queue_that_is_protected_after_its_first_put_has_no_open_holds() {
+    let env = TestEnv::new();
+    let ops = user(&env, "ops");
+    queue(&ops, "/jobs").put("1").expect("put");
+    for node in ops.subtree("/jobs").expect("open") {
+        ops.set_acl(&node, acl("ops=cdrwa worker=cdrw"), Version::Any).expect("open");
+    }
+    queue(&user(&env, "worker"), "/jobs").get().expect("free").consume().expect("held");
+    assert_private(&env, &ops, "/jobs");
+}
+
+#[test]
+fn client_that_names_only_a_parent_acl_puts_no_open_job() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    queue(&ops.with_parent_acl([Acl::creator_all()]), "/jobs").put("secret").expect("put");
+    assert_private(&env, &ops, "/jobs");
+}
+
+#[test]
+fn stranger_does_not_wait_at_a_new_protected_queue() {
+    let env = TestEnv::new();
+    protect(&env, "/jobs", "ops=cdrwa");
+    assert_code(queue(&env.client(), "/jobs").get_timeout(patience()), Code::NoAuth);
+}
+
+#[test]
+fn item_gets_the_targets_acl_after_a_worker_was_added_to_its_queue() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa");
+    protect(&env, "/other", "ops=cdrwa team=cdrwa");
+    queue(&ops, "/jobs").put("1").expect("put");
+    for node in ops.subtree("/jobs").expect("allowed") {
+        ops.set_acl(&node, acl("ops=cdrwa worker=cdr"), Version::Any).expect("allowed");
+    }
+    queue(&ops, "/jobs").get().expect("free").requeue_to(&queue(&ops, "/other")).expect("moved");
+    assert_eq!(queue(&user(&env, "team"), "/other").get().expect("readable").data(), b"1");
+}

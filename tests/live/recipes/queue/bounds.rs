@@ -318,7 +318,11 @@ fn those_who_wait_for_room_ask_only_when_something_changed() {
         .collect();
     eventually("all wait", patience(), || client.watch_count() == WAITING);
     thread::sleep(ms(200));
-    assert_eq!(proxy.counts().to_server.requests(), 3 * WAITING, "a sync, a look and a list each");
+    assert_eq!(
+        proxy.counts().to_server.requests(),
+        4 * WAITING,
+        "the ACL, a sync, a look and a list each"
+    );
     let other = Queue::new(&env.client(), "/a/queue").expect("legal");
     for _ in 0..=WAITING {
         other.take().expect("one of them");

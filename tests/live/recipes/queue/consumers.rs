@@ -266,10 +266,9 @@ fn lost_answers_do_not_have_an_item_worked_on_twice() {
     // The directory of the holds is there: else what is lost is a refusal.
     queue.put("0").expect("put");
     queue.get().expect("there").consume().expect("held");
-    for lost in [op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, op::MULTI] {
+    for lost in [op::GET_DATA, op::GET_CHILDREN2, op::MULTI] {
         // A new handle has no cached names, so it lists the items.
         let (consumer, heard, complaints) = start(&locking(&client), ErrorMode::Requeue);
-        // It sends `getChildren` only after a wait.
         eventually("it waits", patience(), || client.watch_count() == 1);
         let caught = proxy.caught().len();
         proxy.drop_reply_to(lost);

@@ -143,7 +143,7 @@ const RECIPES: [(&str, usize, Cycle); 14] = [
         let member = Partitioner::new(zk, path, "one", [1, 2])?.settle(Duration::ZERO).join()?;
         with_guard(&member.try_acquire()?.expect("alone"), work)
     }),
-    ("/queue", 7, |zk, path, work| {
+    ("/queue", 9, |zk, path, work| {
         let queue = LockingQueue::new(zk, path)?;
         queue.put("job")?;
         let item = queue.get()?;

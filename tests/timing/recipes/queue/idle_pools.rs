@@ -220,3 +220,60 @@ fn worker_leaves_the_line_while_it_runs_a_deferred_job() {
         await_children(&env, "/jobs/idle", 2);
     });
 }
+
+#[test]
+fn workers_without_admin_open_no_node_of_the_line() {
+    for (open, line) in LAYOUTS {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let user = |name: &str| {
+                let client = env.client();
+                client.add_auth("digest", format!("{name}:secret")).expect("accepted");
+                client
+            };
+            let names = ["ann", "bob", "eve"];
+            let of_worker = |name| Acl::digest(name, "secret", "cdrw".parse().expect("legal"));
+            let acl = [&names.map(of_worker)[..], &[Acl::creator_all()]].concat();
+            let ops = user("ops");
+            for path in ["/jobs", "/held"] {
+                ops.call(op::Create::new(path).acl(acl.clone())).expect("new");
+            }
+            let start = |name| open(&user(name)).consumer(|_| HandlerResult::Ok(())).start();
+            let _workers = names.map(|name| start(name).expect("a thread"));
+            for _ in 0..10 {
+                thread::sleep(secs(1));
+                open(&ops).put("job").expect("put");
+            }
+            thread::sleep(secs(5));
+            assert_eq!(open(&ops).count().expect("answered"), 0);
+            // In Curator's layout, nobody here can create the parent of the line.
+            assert_eq!(children(&env, line).is_empty(), line != "/jobs/idle");
+            for (path, node) in env.zk.tree() {
+                let is_queues = path.starts_with("/jobs") || path.starts_with("/held");
+                assert!(!is_queues || !node.acl.contains(&Acl::open()), "{path}");
+            }
+        });
+    }
+}
+
+#[test]
+fn worker_reads_an_unchanged_acl_once_and_notices_a_change() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let [producer, worker] = [env.client(), env.client()];
+        let jobs = kazoo(&worker);
+        let hold_acl = || {
+            thread::sleep(secs(5));
+            let name = kazoo(&producer).put("job").expect("put");
+            let item = jobs.get().expect("free");
+            let acl = env.zk.node(&format!("/jobs/taken/{name}")).expect("held").acl;
+            item.consume().expect("held");
+            acl
+        };
+        assert_eq!([hold_acl(), hold_acl(), hold_acl()], [(); 3].map(|()| [Acl::open()]));
+        assert_eq!(worker.stats().operations["get_acl"].ok, 1);
+        let by_address = [Acl::ip("0.0.0.0/0", Permissions::ALL)];
+        producer.set_acl("/jobs/taken", by_address.clone(), Version::Any).expect("open");
+        assert_eq!(hold_acl(), by_address);
+    });
+}
