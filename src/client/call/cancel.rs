@@ -7,6 +7,7 @@ use std::thread::{self, Thread};
 use parking_lot::Mutex;
 
 use crate::io::ending::clean_ups::{CleanUp, CleanUps};
+use crate::io::handoff::slab::Slab;
 
 /// The running calls of a handle and its clones, or of a
 /// [token](crate::client::cancellation), which can be cancelled together.
@@ -16,7 +17,7 @@ pub(crate) struct Cancel(Arc<CancelState>);
 #[derive(Debug, Default)]
 struct CancelState {
     cancel_count: AtomicU64,
-    running_calls: Mutex<Vec<RunningCall>>,
+    running_calls: Mutex<Slab<RunningCall>>,
 }
 
 #[derive(Debug)]
@@ -32,6 +33,7 @@ struct RunningCall {
 /// Keeps a running call registered with a [`Cancel`].
 pub(crate) struct CancelRegistration<'a> {
     state: &'a CancelState,
+    key: usize,
     cancel_count_at_start: u64,
 }
 
@@ -42,7 +44,7 @@ impl Cancel {
         // or not affected at all.
         let mut running_calls = self.0.running_calls.lock();
         self.0.cancel_count.fetch_add(1, Ordering::SeqCst);
-        for call in &mut *running_calls {
+        for call in running_calls.iter_mut() {
             call.clean_up = call.clean_ups.as_ref().map(CleanUps::begin);
             call.thread.unpark();
         }
@@ -63,9 +65,10 @@ impl Cancel {
         let mut running_calls = self.0.running_calls.lock();
         let thread = thread::current();
         let clean_ups = clean_ups.cloned();
-        running_calls.push(RunningCall { thread, clean_ups, clean_up: None });
+        let key = running_calls.insert(RunningCall { thread, clean_ups, clean_up: None });
         CancelRegistration {
             state: &self.0,
+            key,
             cancel_count_at_start: self.0.cancel_count.load(Ordering::SeqCst),
         }
     }
@@ -79,11 +82,6 @@ impl CancelRegistration<'_> {
 
 impl Drop for CancelRegistration<'_> {
     fn drop(&mut self) {
-        let id = thread::current().id();
-        let mut running_calls = self.state.running_calls.lock();
-        // The calls of one thread are nested, so its innermost call ends first.
-        if let Some(at) = running_calls.iter().rposition(|call| call.thread.id() == id) {
-            running_calls.remove(at);
-        }
+        self.state.running_calls.lock().remove(self.key);
     }
 }
