@@ -8,6 +8,7 @@
 //! | its session ends between two of its steps | `between_sessions.rs` |
 //! | another client acts between two of its steps | `between_steps.rs` |
 //! | other clients delete, overwrite or protect its nodes | `interference.rs` |
+//! | an operator has protected its path | `protection.rs` |
 //! | the node of its guard is deleted | `deleted_holders.rs` |
 //! | `exists` is refused for a node that it may not read | `hidden_nodes.rs` |
 //! | the server refuses temporarily | `refusals.rs` |
@@ -56,6 +57,7 @@ mod outages;
 mod parent_acls;
 #[cfg(target_os = "linux")]
 mod paused;
+mod protection;
 mod queue;
 mod refusals;
 mod shared_thread;

@@ -19,6 +19,7 @@ mod logins;
 mod many;
 mod on_the_line;
 mod passwords;
+mod protection;
 mod secrets;
 mod servers;
 mod tls;
