@@ -207,7 +207,10 @@ impl BulkMove<'_> {
     /// Returns an upper bound for the size of the operations that move one item, without its data.
     fn op_len(&self, entry: &QueueEntry, acl: &[Acl]) -> usize {
         let parents = [self.holds, self.holds, &self.source.target, &self.destination.target];
-        let acl_len: usize = acl.iter().map(|it| it.scheme.len() + it.id.len()).sum();
+        // The hold that the transaction creates and deletes has an ACL too.
+        let entries = acl.iter().chain(&*self.source.target.acl);
+        let acl_len: usize =
+            entries.map(|it| ACL_ENTRY_OVERHEAD + it.scheme.len() + it.id.len()).sum();
         acl_len + parents.iter().map(|it| it.op_len(entry.name.len())).sum::<usize>()
     }
 
@@ -218,14 +221,23 @@ impl BulkMove<'_> {
         })
     }
 
-    /// Gives each item a node of its own, also if Curator has put several into one.
+    /// Gives each item a node of its own, also if Curator has put several into one. The new ACLs may be
+    /// longer than those that sized the read, so the batch can end before the last node.
     fn plan<'n>(&self, nodes: impl Iterator<Item = &'n Node>) -> Result<Batch> {
         let kind = self.source.kind;
         let mut batch = Batch::default();
         let mut wanted = self.max.min(MAX_WINDOW_LEN);
+        let mut room = self.source.target.client.scope().max_request / 4 * 3;
         for node in nodes {
             let payloads = self.payloads(node)?;
-            let (moved, rest) = payloads.split_at(wanted.min(payloads.len()));
+            let item_len = self.op_len(&node.entry, &node.acl);
+            room = room.saturating_sub(node.data.len());
+            if room < item_len && !batch.removals.is_empty() {
+                break;
+            }
+            let count = wanted.min(payloads.len()).min((room / item_len).max(1));
+            room = room.saturating_sub(count * item_len);
+            let (moved, rest) = payloads.split_at(count);
             for payload in moved {
                 let item = kind.item(&node.entry, payload.to_vec(), &node.data);
                 let create = op::Create::new(self.destination.target.below(node.entry.prefix()));
@@ -245,7 +257,7 @@ impl BulkMove<'_> {
                 hold_path: Some(self.holds.below(&node.entry.name)),
             });
             wanted -= moved.len();
-            if wanted == 0 {
+            if wanted == 0 || !rest.is_empty() {
                 break;
             }
         }
@@ -314,6 +326,9 @@ impl BulkMove<'_> {
 
 /// The most items that one transaction moves. Each of them needs four operations.
 const MAX_WINDOW_LEN: usize = 500;
+
+/// The permissions of an entry, and the lengths of its two texts.
+const ACL_ENTRY_OVERHEAD: usize = 12;
 
 /// A short move reads this many further items, in case consumers take the first ones.
 const SPARE_READS: usize = 16;

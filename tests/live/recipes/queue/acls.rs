@@ -218,3 +218,15 @@ fn item_gets_the_targets_acl_after_a_worker_was_added_to_its_queue() {
     queue(&ops, "/jobs").get().expect("free").requeue_to(&queue(&ops, "/other")).expect("moved");
     assert_eq!(queue(&user(&env, "team"), "/other").get().expect("readable").data(), b"1");
 }
+
+#[test]
+fn many_items_move_to_a_queue_with_a_long_acl() {
+    let env = TestEnv::new();
+    let users = (0..60).map(|number| format!(" an-account-with-a-long-name-{number}=r"));
+    let ops = protect(&env, "/shared", &format!("ops=cdrwa{}", String::from_iter(users)));
+    let inbox = queue(&ops, "/inbox");
+    let names = inbox.put_many(["job"; 300]).expect("put");
+    let shared = queue(&ops, "/shared");
+    inbox.move_items(&names, usize::MAX, &shared, |_| {}).expect("moved");
+    assert_eq!([&inbox, &shared].map(|it| it.count().expect("answered")), [0, 300]);
+}
