@@ -10,10 +10,11 @@ use zookeeper_blocking::recipes::membership::PartitionState;
 use zookeeper_blocking::recipes::queue::Item;
 use zookeeper_blocking::recipes::value::{Codec, from_text};
 use zookeeper_blocking::recipes::{
-    Cache, Configuration, Discovery, Election, Lease, Lock, Modeled, Partitioner, Party, Queue,
-    Semaphore, Shards,
+    Cache, Configuration, Discovery, Election, Lease, Lock, LockingQueue, Modeled, Partitioner,
+    Party, Queue, Semaphore, Shards,
 };
-use zookeeper_blocking::{Acl, Client, Permissions, Result, Version, op};
+use zookeeper_blocking::testing::{Fault, Operation, Trigger};
+use zookeeper_blocking::{Acl, Client, Code, Permissions, Result, Version, op};
 use zookeeper_sim::Sim;
 
 use super::env::{HOUR, TestEnv, ms};
@@ -405,4 +406,30 @@ fn late_search_that_may_not_list_the_parent_ends_with_one_warning() {
         assert_warned("no further attempt: get_children /lock");
         assert_eq!(proxy.counts().to_server.ops[&wire::op::GET_CHILDREN], 1);
     });
+}
+
+#[test]
+fn stop_that_counts_as_a_delivery_is_logged_with_its_cause() {
+    for (code, cause) in
+        [(Code::NoAuth, "CREATE and DELETE"), (Code::QuotaExceeded, "quota is full")]
+    {
+        in_virtual_time(|sim| {
+            let env = TestEnv::new(sim);
+            let network = env.zk.proxy().expect("a port");
+            let client = network.client().expect("serves");
+            let jobs = LockingQueue::new(&client, "/jobs").expect("legal");
+            jobs.put("job").expect("put");
+            let consumer = jobs.consumer(|item| -> Result<()> {
+                item.wait_stop(HOUR);
+                Ok(())
+            });
+            let dead = LockingQueue::new(&client, "/dead").expect("legal");
+            let consumer = consumer.dead_letter_queue(&dead, 5).start().expect("a thread");
+            assert_eq!(lines(), []);
+            network
+                .once(Trigger::new(Operation::Transaction, "/jobs/entries/*"), Fault::Refuse(code));
+            consumer.close().expect("ended");
+            assert_warned(cause);
+        });
+    }
 }
