@@ -3,7 +3,7 @@
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
-use zookeeper_blocking::{Acl, Client, Permissions, Sasl, Tls};
+use zookeeper_blocking::{Acl, Client, Permissions, Sasl, Tls, op};
 
 use super::{builder, provider, with_identity};
 use crate::fixtures::protection::{Parties, assert_protected, inheriting_cases};
@@ -59,4 +59,15 @@ fn sasl_users_protect_each_case() {
         stranger: Some(builder(&server).connect().expect("serves")),
     };
     assert_protected(&parties, &inheriting_cases());
+}
+
+#[test]
+#[ignore = "needs Apache's server; use scripts/test"]
+fn error_names_the_certificate_of_a_rustls_configuration() {
+    let server = Server::with(&Options::new().mtls());
+    let client = builder(&server).tls(own_configuration()).connect().expect("a good certificate");
+    let closed = op::Create::new("/closed").acl([Acl::x509("CN=other", Permissions::ALL)]);
+    client.call(closed).expect("new");
+    let error = client.get_data("/closed").expect_err("not allowed");
+    assert!(error.to_string().contains("as x509"), "{error}");
 }
