@@ -76,3 +76,31 @@ fn worker_without_admin_requeues_and_moves_items_if_it_names_the_acl() {
         ",
     );
 }
+
+#[test]
+fn queues_own_acl_serves_a_worker_without_write() {
+    with_protected_queue("cdr").shows(
+        "
+        $ zkctl --auth-file $TMP/app queue put --acl $(cat $TMP/acl) /jobs bad good; zkctl --auth-file $TMP/app queue take --acl $(cat $TMP/acl) /jobs -- false
+        [1]
+        $ zkctl --auth-file $TMP/ops acl get /jobs/entries/entry-100-0000000002 | grep -c 'app.*cdrw'
+        1
+        $ zkctl --auth-file $TMP/app queue take -n /jobs
+        good
+        ",
+    );
+}
+
+#[test]
+fn move_with_a_named_acl_protects_an_open_item_and_leaves_its_source_open() {
+    with_protected_queue("cdrw").shows(
+        "
+        $ zkctl queue put /inbox 1 2; zkctl rm /inbox/taken; zkctl --auth-file $TMP/app queue move --acl $(cat $TMP/acl) --max 1 /inbox /jobs
+        /inbox/entries/entry-100-0000000000
+        $ zkctl set /jobs/entries/entry-100-0000000001 other 2>/dev/null
+        [7]
+        $ zkctl queue take -n /inbox
+        2
+        ",
+    );
+}
