@@ -334,3 +334,31 @@ fn take_whose_reply_is_lost_does_not_mistake_the_next_item_of_the_same_name() {
     let error = taken.join().expect("no panic").expect_err("the old item is lost");
     assert_eq!(error.applied(), Applied::Unknown);
 }
+
+#[test]
+fn put_many_takes_whatever_put_takes() {
+    fn put_generic(
+        queue: &LockingQueue,
+        jobs: Vec<impl Into<zookeeper_blocking::recipes::queue::Item>>,
+    ) -> usize {
+        queue.put_many(jobs).expect("put").len()
+    }
+
+    let env = TestEnv::new();
+    let client = env.client();
+    let texts = vec![String::from("a")];
+    let bytes = vec![vec![b'b']];
+    let shared = [std::sync::Arc::<[u8]>::from(&b"c"[..])];
+    let queue = LockingQueue::new(&client, "/jobs").expect("legal");
+    queue.put_many(&texts).expect("put");
+    queue.try_put_many(&bytes).expect("put");
+    queue.put_many(&shared).expect("put");
+    assert_eq!(put_generic(&queue, vec!["d"]), 1);
+    let held = queue.get_many(4).expect("free");
+    assert_eq!(Vec::from_iter(held.iter().flat_map(|item| item.data().to_vec())), b"abcd");
+
+    let plain = Queue::new(&client, "/mail").expect("legal");
+    plain.put_many(&texts).expect("put");
+    plain.try_put_many(&bytes).expect("put");
+    assert_eq!(plain.count().expect("answered"), 2);
+}
