@@ -4,7 +4,6 @@
 //! their last deliveries overlapped too, the crashing item would take the others to the dead letters.
 
 use std::collections::HashSet;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -109,11 +108,5 @@ impl Drop for LastDeliveryPermit {
     fn drop(&mut self) {
         self.0.is_taken.store(false, Ordering::SeqCst);
         self.0.waiters.wake_all();
-    }
-}
-
-impl fmt::Debug for LastDeliveryPermit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("LastDeliveryPermit")
     }
 }

@@ -362,3 +362,14 @@ fn put_many_takes_whatever_put_takes() {
     plain.try_put_many(&bytes).expect("put");
     assert_eq!(plain.count().expect("answered"), 2);
 }
+
+#[test]
+fn debug_of_a_held_item_shows_the_item_and_not_the_client() {
+    let env = TestEnv::new();
+    let queue = LockingQueue::new(&env.client(), "/jobs").expect("legal");
+    queue.put("job").expect("put");
+    let held = queue.get().expect("free");
+    let text = format!("{held:?}");
+    assert!(text.contains(held.path()) && text.contains(&format!("{:?}", held.item())), "{text}");
+    assert!(text.len() < 300, "{text}");
+}
