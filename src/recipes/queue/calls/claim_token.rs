@@ -14,6 +14,7 @@ use crate::client::transaction::Transaction;
 use crate::error::Result;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
+use crate::recipes::queue::layout::nodes::CLAIM_INFIX;
 
 /// A token. Dropping it deletes its node in the background, unless a transaction has used it.
 pub(super) struct ClaimToken {
@@ -27,7 +28,7 @@ pub(super) struct ClaimToken {
 impl ClaimToken {
     /// Sends the create of a token below `holds`, without waiting for its reply.
     pub(super) fn submit(holds: &Target, session: &Session, call: &Call<'_>) -> Result<Self> {
-        let path = holds.below(&NameStyle::Kazoo.unique_name("__claim__"));
+        let path = holds.below(&NameStyle::Kazoo.unique_name(CLAIM_INFIX));
         let create = op::Create::new(path.clone()).mode(CreateMode::Ephemeral);
         let create = call.submit_auxiliary(session, create.acl(holds.acl.iter().cloned()))?;
         Ok(Self { session: session.clone(), path, _create: create, is_used: false })

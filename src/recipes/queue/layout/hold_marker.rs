@@ -14,6 +14,7 @@ use crate::path;
 use crate::proto::code::Code;
 use crate::recipes::common::name_style::NameStyle;
 use crate::recipes::common::target::Target;
+use crate::recipes::queue::layout::nodes::MARKER_INFIX;
 
 /// A marker. Dropping it deletes its node in the background, unless that is known to be absent.
 #[derive(Debug)]
@@ -26,7 +27,7 @@ pub(crate) struct HoldMarker {
 impl HoldMarker {
     /// Chooses the name for a hold of the item `item_name`. Sends nothing.
     pub(crate) fn new(holds: &Target, item_name: &str, session: &Session) -> Self {
-        let name = format!("{}{item_name}", NameStyle::Kazoo.unique_name(INFIX));
+        let name = format!("{}{item_name}", NameStyle::Kazoo.unique_name(MARKER_INFIX));
         Self { session: session.clone(), path: holds.below(&name), may_exist: true }
     }
 
@@ -67,10 +68,8 @@ impl Drop for HoldMarker {
 
 /// Returns the name of the item, if `name` is a marker's name.
 fn item_of(name: &str) -> Option<&str> {
-    name.get(UNIQUE_LEN..)?.strip_prefix(INFIX)
+    name.get(UNIQUE_LEN..)?.strip_prefix(MARKER_INFIX)
 }
 
-/// A marker's name consists of this many hex digits, [`INFIX`], and the item's name.
+/// A marker's name consists of this many hex digits, [`MARKER_INFIX`], and the item's name.
 const UNIQUE_LEN: usize = 32;
-
-const INFIX: &str = "__hold__";
