@@ -4,6 +4,13 @@
 //! failed retry extends the consumer's backoff, so other failures cannot hold a due item back. The
 //! items behind a waiting item wait too, until it has failed for [`BRIEF_FAILURE`].
 //!
+//! * The waits behind a failed item take a quarter of the time at most. Other consumers, other
+//!   threads and the rest of a batch may get ahead sooner, and so may the items behind an item that
+//!   was passed or could not be removed.
+//! * The consumer's backoff is a quarter of the time that the failures have lasted, up to 30 s. Newer
+//!   items get more of the retries.
+//! * Retries that fail take about half of the threads' time at most.
+//!
 //! A failed item gets a new name whenever a consumer requeues it. So an item is recognised by its
 //! content. Its name is only a short cut that saves the read.
 
