@@ -1,11 +1,12 @@
 //! A pool with dead letters shares its queue with Kazoo, with Curator and with the last release.
-//! Each job is done once, and the other side can take the dead letters.
+//! Each job is done once, and the other side can take the dead letters, whether the queue is open or
+//! protected.
 
 use std::process::Command;
 use std::sync::mpsc::channel;
 
-use zookeeper_blocking::Client;
 use zookeeper_blocking::recipes::{Counter, LockingQueue, queue::QueueKind};
+use zookeeper_blocking::{Acl, Client, Permissions, op};
 
 use crate::fixtures::clients::patience;
 use crate::fixtures::locks::TestEnv;
@@ -13,6 +14,17 @@ use crate::interop::curator::Curator;
 use crate::interop::driven::Driven;
 use crate::interop::kazoo::Kazoo;
 use crate::support::wait::eventually;
+
+/// Returns an environment in which `/jobs` is open, and one in which it is protected. The ACL admits
+/// the tests' address, because the other side has no credentials.
+fn open_and_protected() -> [TestEnv; 2] {
+    let protected = TestEnv::new();
+    for path in ["/jobs", "/jobs-locks"] {
+        let create = op::Create::new(path).acl([Acl::ip("127.0.0.1", Permissions::ALL)]);
+        protected.client().call(create).expect("new");
+    }
+    [TestEnv::new(), protected]
+}
 
 /// `open` opens the queue at a path. `drain` lets the other side consume the items of that queue
 /// until only the given number is left, which the pool holds. It returns the consumed items.
@@ -41,6 +53,10 @@ fn share(
 
     jobs.put_many(["bad 1", "bad 2"]).expect("put");
     eventually("two dead letters", patience(), || dead.count().expect("answered") == 2);
+    let acl_of = |path: &str| zk.get_acl(path).expect("readable").0;
+    for node in zk.subtree("/dead").expect("readable") {
+        assert_eq!(acl_of(&node), acl_of("/jobs"), "{node}");
+    }
     assert_eq!(sorted(drain("/dead", 0)), ["bad 1", "bad 2"]);
 
     // The pool holds two jobs while the other side takes the rest. Then both compete. Those two
@@ -77,42 +93,45 @@ fn default_queue(zk: &Client, path: &str) -> LockingQueue {
 #[test]
 #[ignore = "needs other client libraries; use scripts/test"]
 fn pool_shares_jobs_and_dead_letters_with_kazoo() {
-    let env = TestEnv::new();
-    let python = Kazoo::start(&env.chroot.connect_string());
-    share(&env, default_queue, |path, _| {
-        python.make("queue", "locking", &[path]);
-        split(&python.ask(&["work", "queue", "0.5"]))
-    });
+    for env in open_and_protected() {
+        let python = Kazoo::start(&env.chroot.connect_string());
+        share(&env, default_queue, |path, _| {
+            python.make("queue", "locking", &[path]);
+            split(&python.ask(&["work", "queue", "0.5"]))
+        });
+    }
 }
 
 #[test]
 #[ignore = "needs other client libraries; use scripts/test"]
 fn pool_shares_jobs_and_dead_letters_with_curator() {
-    let env = TestEnv::new();
-    let java = Curator::start(&env.chroot.connect_string());
-    let open = |zk: &Client, path: &str| {
-        let kind = QueueKind::CuratorPriority;
-        LockingQueue::with_lock_path(zk, path, &format!("{path}-locks"), kind).expect("legal")
-    };
-    let zk = env.client();
-    share(&env, open, |path, left| {
-        let locks = format!("{path}-locks");
-        java.make("queue", "queue", &[path, "take", &locks]);
-        // A close could interrupt the consumer in the middle of an item.
-        let queue = open(&zk, path);
-        eventually("no item is free", patience(), || queue.count().expect("answered") == left);
-        java.ask("queue", &["close"]);
-        let next = || Some(java.ask("queue", &["taken", "0"])).filter(|it| it != "null");
-        std::iter::from_fn(next).collect()
-    });
+    for env in open_and_protected() {
+        let java = Curator::start(&env.chroot.connect_string());
+        let open = |zk: &Client, path: &str| {
+            let kind = QueueKind::CuratorPriority;
+            LockingQueue::with_lock_path(zk, path, &format!("{path}-locks"), kind).expect("legal")
+        };
+        let zk = env.client();
+        share(&env, open, |path, left| {
+            let locks = format!("{path}-locks");
+            java.make("queue", "queue", &[path, "take", &locks]);
+            // A close could interrupt the consumer in the middle of an item.
+            let queue = open(&zk, path);
+            eventually("no item is free", patience(), || queue.count().expect("answered") == left);
+            java.ask("queue", &["close"]);
+            let next = || Some(java.ask("queue", &["taken", "0"])).filter(|it| it != "null");
+            std::iter::from_fn(next).collect()
+        });
+    }
 }
 
 #[test]
 #[ignore = "needs the last release; use tests/releases/run"]
 fn pool_shares_jobs_and_dead_letters_with_the_last_release() {
-    let env = TestEnv::new();
-    let mut command = Command::new(std::env::var("ZK_TEST_CONTENDER").expect("it is set"));
-    command.args([&env.chroot.connect_string(), "LockingQueue", "Kazoo"]);
-    let program = Driven::start(command, patience());
-    share(&env, default_queue, |path, _| split(&program.ask(&[path])));
+    for env in open_and_protected() {
+        let mut command = Command::new(std::env::var("ZK_TEST_CONTENDER").expect("it is set"));
+        command.args([&env.chroot.connect_string(), "LockingQueue", "Kazoo"]);
+        let program = Driven::start(command, patience());
+        share(&env, default_queue, |path, _| split(&program.ask(&[path])));
+    }
 }
