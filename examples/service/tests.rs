@@ -86,7 +86,7 @@ fn follows_its_configuration_and_keeps_the_last_good_value() {
     operator.create("/service/interval", "7", CreateMode::Persistent).unwrap();
     a.shows("interval: 7 s\n");
     operator.set_data("/service/interval", "0", Version::Any).unwrap();
-    a.shows("interval: 7 s (the node's value was refused");
+    a.shows("interval: 7 s (the node's value was rejected");
 }
 
 #[test]

@@ -105,5 +105,5 @@ const UNIMPLEMENTED_CREATE_HINT: &str = ": a TTL needs `extendedTypesEnabled=tru
 const NO_ADD_WATCH_HINT: &str = ": the server has no persistent watches: it is older than 3.6, or \
                                  uses `WatchManagerOptimized`";
 
-const LOGIN_REQUIRED_HINT: &str = ": the server requires a login of some scheme, so a new client \
-                                   must log in first, with `sasl`, `auth` or `add_auth`";
+const LOGIN_REQUIRED_HINT: &str = ": the server requires authentication, so a new client \
+                                   must authenticate first, with `sasl`, `auth` or `add_auth`";

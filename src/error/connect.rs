@@ -89,7 +89,7 @@ pub(crate) fn describe_refused_scheme(schemes: &[&str]) -> String {
     // The caller may have passed its credentials as the scheme, and they must not be printed.
     let is_name = |scheme: &&str| scheme.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
     if suspects.is_empty() || !suspects.iter().all(is_name) {
-        return "the server refused the scheme or its credentials".into();
+        return "the server rejected the scheme or its credentials".into();
     }
     let advice = match suspects {
         _ if suspects.contains(&"sasl") => "; for SASL, use `ClientBuilder::sasl`",
@@ -97,7 +97,7 @@ pub(crate) fn describe_refused_scheme(schemes: &[&str]) -> String {
         _ => "",
     };
     format!(
-        "the server refused the scheme `{}` or its credentials{advice}",
+        "the server rejected the scheme `{}` or its credentials{advice}",
         suspects.join("` or `")
     )
 }

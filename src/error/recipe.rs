@@ -48,7 +48,7 @@ pub enum RecipeError {
     #[error("the value would be out of range")]
     Overflow,
     /// The caller's check rejected the node's value.
-    #[error("the node's value was refused: {reason}")]
+    #[error("the node's value was rejected: {reason}")]
     #[non_exhaustive]
     Refused {
         /// The reason that the check returned.

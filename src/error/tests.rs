@@ -34,7 +34,7 @@ fn missing_parent_and_missing_chroot_are_named() {
 fn refusal_says_what_the_server_lacks_or_requires() {
     for (op, code, words) in [
         ("add_watch", Code::Unimplemented, "no persistent watches"),
-        ("get_data", Code::SessionClosedRequireSaslAuth, "log in first"),
+        ("get_data", Code::SessionClosedRequireSaslAuth, "authenticate first"),
     ] {
         let said = Error::Refused { code, at: At::new(op, "/a") }.to_string();
         assert!(said.contains(words), "{said}");

@@ -169,7 +169,7 @@ fn alert_reason(alert: AlertDescription) -> ConnectError {
         Alert::HandshakeFailure => ConnectError::new(
             ConnectFailure::Tls,
             format!(
-                "the server refused the TLS handshake: its certificate chain needs a signature algorithm that \
+                "the server rejected the TLS handshake: its certificate chain needs a signature algorithm that \
                  the client's crypto provider does not offer ({RING_LIMITS}), or it allows none of the client's \
                  ciphers. The server's log says which"
             ),

@@ -40,7 +40,7 @@ fn access_control_lists_are_changed_entry_by_entry() {
         For more information, try '--help'.
         [2]
         $ zkctl acl add /a digest:bob:secret:r
-        zkctl: a digest entry needs the hash of a password; for your own, log in with --auth-file and use auth::r
+        zkctl: a digest entry needs the hash of a password; for your own, authenticate with --auth-file and use auth::r
         [2]
         $ zkctl acl set /a world:anyone:r && zkctl set /a y
         zkctl: set_data /a: [..]

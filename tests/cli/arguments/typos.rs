@@ -279,7 +279,7 @@ fn absurd_inputs_are_refused_with_a_short_message() {
         zkctl: line 1: a path may have at most 10000 names
         [2]
         $ seq -f digest:user%g:word 101 | zkctl --auth-file /dev/stdin ls /
-        zkctl: /dev/stdin: there may be at most 100 logins
+        zkctl: /dev/stdin: there may be at most 100 credentials
         [2]
         "#,
     );

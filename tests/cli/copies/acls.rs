@@ -46,7 +46,7 @@ fn acl_that_cannot_be_restored_is_named_and_restored_by_the_next_run() {
     terminal.shows(&format!(
         "
         $ LAST=world:anyone:r; {SECRET}; zkctl -z {connect} import $TMP/s
-        zkctl: /s: may still let the copy's login do everything; run the command again, or set its ACL ip:10.1.1.1:cdrwa,world:anyone:a
+        zkctl: /s: may still let the copy's credentials do everything; run the command again, or set its ACL ip:10.1.1.1:cdrwa,world:anyone:a
         zkctl: set_acl /s: [..]
         [125]
         $ zkctl import $TMP/s && zkctl acl get /s

@@ -352,7 +352,7 @@ fn refused_temporary_login_does_not_fail_the_next_restore() {
     Terminal::on(server.connect_string()).shows(
         r#"
         $ cd $TMP; mkdir in; touch in/x; echo world:anyone:r >in/zknode.acl; zkctl cp -r @in /a
-        zkctl: the servers refuse the temporary digest login [..]; log in with --auth-file, or pass --no-acl
+        zkctl: the servers reject the temporary digest credentials [..]; authenticate with --auth-file, or pass --no-acl
         [7]
         $ cd $TMP; zkctl cp -r --no-acl @in /a
         zkctl: /a: 2 created, 0 changed, 0 deleted

@@ -208,7 +208,7 @@ fn old_forms_and_commands_of_the_prompt_work_on_the_command_line() {
         Apache ZooKeeper from the command line: [..]
         Print the entries, one per line
         $ zkctl addauth digest me:secret
-        error: addauth is a line of `zkctl shell` or `zkctl batch`; elsewhere, log in with --auth-file or $ZKCTL_AUTH
+        error: addauth is a line of `zkctl shell` or `zkctl batch`; elsewhere, authenticate with --auth-file or $ZKCTL_AUTH
         [2]
         ",
     );

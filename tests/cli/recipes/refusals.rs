@@ -53,7 +53,7 @@ fn password_in_a_connect_string_is_not_printed() {
     Terminal::new().shows(
         r#"
         $ for password in hidden hidden/word hidden,hidden/word; do to=zk://localhost:$password@$ZKCTL_CONNECT; for line in ls status '4lw ruok'; do zkctl -z $to $line; done; zkctl cp / $to; done 2>&1 | uniq -c
-             12 zkctl: the connect string contains a user name; log in with --auth-file or $ZKCTL_AUTH
+             12 zkctl: the connect string contains a user name; authenticate with --auth-file or $ZKCTL_AUTH
         $ zkctl set -c /a@b/c 1; zkctl -z $ZKCTL_CONNECT/a@b ls
         c
         "#,

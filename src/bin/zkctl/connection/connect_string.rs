@@ -38,7 +38,8 @@ pub(crate) fn check_no_credentials(connect: &str) -> Result<(), Failure> {
         !port.is_empty() && port.parse::<u16>().is_err()
     };
     if servers.contains('@') || (path.contains('@') && hosts.split(',').any(has_invalid_port)) {
-        let why = "the connect string contains a user name; log in with --auth-file or $ZKCTL_AUTH";
+        let why =
+            "the connect string contains a user name; authenticate with --auth-file or $ZKCTL_AUTH";
         return Err(Failure::usage(why));
     }
     Ok(())

@@ -52,7 +52,9 @@ pub(super) fn add(
     let lines = (1..).zip(text.lines().map(str::trim));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     if lines.clone().count() > MAX_LOGINS {
-        return Err(Failure::usage(format!("{source}: there may be at most {MAX_LOGINS} logins")));
+        return Err(Failure::usage(format!(
+            "{source}: there may be at most {MAX_LOGINS} credentials"
+        )));
     }
     for (number, line) in lines {
         let malformed = || {

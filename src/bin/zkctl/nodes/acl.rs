@@ -129,7 +129,7 @@ pub(crate) fn check_hashes(acl: &[Acl]) -> Result<(), String> {
         let (_, hash) = entry.id.split_once(':').unwrap_or_default();
         if !STANDARD.decode(hash).is_ok_and(is_hash) {
             return Err(format!(
-                "a digest entry needs the hash of a password; for your own, log in with --auth-file and use auth::{}",
+                "a digest entry needs the hash of a password; for your own, authenticate with --auth-file and use auth::{}",
                 entry.permissions
             ));
         }

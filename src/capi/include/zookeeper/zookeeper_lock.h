@@ -22,7 +22,7 @@ extern "C" {
  * for the session timeout if that is longer, and returns ZCONNECTIONLOSS.
  *
  * The fence is a number that is greater than that of every earlier holder. It also stands for the lock in the calls
- * below. Send it with each write to the resource that the lock protects, and let the resource refuse lower ones: a
+ * below. Send it with each write to the resource that the lock protects, and let the resource reject lower ones: a
  * program that was stopped for a while may write once more before it notices that the lock is lost.
  */
 int zkb_lock(zhandle_t *zh, const char *path, const char *name, int timeout_ms, int64_t *fence);

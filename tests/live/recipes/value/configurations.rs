@@ -43,7 +43,7 @@ fn new_values_come_by_themselves_and_bad_ones_replace_nothing() {
     assert_code(limit(&client), Code::NoNode);
     writer.create("/limit", "many", CreateMode::Persistent).expect("new");
     let refused = limit(&client).expect_err("no number").to_string();
-    let wanted = "open /limit: the node's value was refused: invalid digit found in string";
+    let wanted = "open /limit: the node's value was rejected: invalid digit found in string";
     assert_eq!(refused, wanted);
     writer.set_data("/limit", "1", Version::Any).expect("there");
     let limit = limit(&client).expect("read");
@@ -63,7 +63,7 @@ fn new_values_come_by_themselves_and_bad_ones_replace_nothing() {
         matches!(limit.problem(), Some(ConfigurationProblem::Refused(_)))
     });
     let problem = limit.problem().map(|problem| problem.to_string()).unwrap_or_default();
-    assert_eq!(problem, "the node's value was refused: invalid digit found in string");
+    assert_eq!(problem, "the node's value was rejected: invalid digit found in string");
     assert_eq!(*limit.get(), 4);
     writer.delete("/limit", Version::Any).expect("there");
     eventually("told what is wrong", patience(), || {

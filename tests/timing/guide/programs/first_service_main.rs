@@ -1,5 +1,5 @@
 fn main() -> Result<()> {
-    // Without the library's warnings, a wrong address or a refused ACL looks like a standby.
+    // Without the library's warnings, a wrong address or a missing permission looks like a standby.
     env_logger::init_from_env(env_logger::Env::default().default_filter_or("warn"));
     let servers = std::env::args().nth(1).expect("usage: reports HOST:PORT");
     let stop = CancellationToken::new();

@@ -49,9 +49,11 @@ pub(crate) fn tip(command: &str) -> Option<String> {
     Some(match command {
         "rmr" => "zkCli.sh has dropped rmr, and zkctl lacks it too: use deleteall".into(),
         "ls2" => "zkCli.sh has dropped ls2, and zkctl lacks it too: use ls -s".into(),
-        "addauth" => "addauth is a line of `zkctl shell` or `zkctl batch`; elsewhere, log in with \
+        "addauth" => {
+            "addauth is a line of `zkctl shell` or `zkctl batch`; elsewhere, authenticate with \
                       --auth-file or $ZKCTL_AUTH"
-            .into(),
+                .into()
+        }
         "connect" | "close" | "quit" | "history" | "redo" | "printwatches" | "removewatches" => {
             format!("{command} is only a line of `zkctl shell` or `zkctl batch`")
         }

@@ -127,7 +127,7 @@ impl Access {
             // No node names this login yet, and the file would fail the next copy too.
             self.log_in(&password).map_err(|error| {
                 self.password_file.remove();
-                refused_login(error, "log in with --auth-file, or pass --no-acl")
+                refused_login(error, "authenticate with --auth-file, or pass --no-acl")
             })?;
         }
         Ok(self.temporary_entry.get().cloned())
@@ -248,7 +248,7 @@ fn refused_login(error: Error, advice: &str) -> Failure {
         return error.into();
     }
     let why = format!(
-        "the servers refuse the temporary digest login with which zkctl writes below protected nodes; {advice}"
+        "the servers reject the temporary digest credentials with which zkctl writes below protected nodes; {advice}"
     );
     Failure::Refused { code: NOT_ALLOWED, why }
 }

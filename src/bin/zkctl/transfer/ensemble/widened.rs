@@ -118,7 +118,7 @@ impl WidenedNodes {
         for (path, acl) in &open {
             warn(
                 path,
-                "may still let the copy's login do everything; run the command again, or set",
+                "may still let the copy's credentials do everything; run the command again, or set",
                 acl,
             );
         }
