@@ -433,3 +433,19 @@ fn stop_that_counts_as_a_delivery_is_logged_with_its_cause() {
         });
     }
 }
+
+#[test]
+fn failing_job_that_cannot_become_a_dead_letter_is_logged_once() {
+    in_virtual_time(|sim| {
+        let (_env, client) = start(sim);
+        let [jobs, dead] =
+            ["/jobs", "/dead"].map(|it| LockingQueue::new(&client, it).expect("legal"));
+        let consumer = jobs.consumer(|_| Err("bad")).dead_letter_queue(&dead, 1).on_error(|_| {});
+        let _consumer = consumer.start().expect("a thread");
+        jobs.put("counted").expect("put");
+        assert_eq!(lines(), []);
+        jobs.acl([Acl::read_open()]).put("not writable").expect("put");
+        assert_warned("cannot become a dead letter");
+        assert_eq!(dead.count().expect("answered"), 1);
+    });
+}
