@@ -480,3 +480,22 @@ fn only_the_queues_own_token_spares_the_calls_of_a_plain_handler() {
         assert_eq!(jobs.count().expect("answered"), 1);
     });
 }
+
+#[test]
+fn cancelled_write_of_a_kept_node_says_that_it_may_still_be_applied() {
+    in_virtual_time(|sim| {
+        let env = TestEnv::new(sim);
+        let network = env.zk.proxy().expect("a port");
+        let (token, client) = with_token(&network.client().expect("serves"));
+        let kept = PersistentNode::new(&client, "/kept").expect("legal").keep().expect("created");
+        token.cancel();
+        network.partition();
+        network.cut();
+        thread::sleep(ms(1_000));
+        let error = kept.set_data("new").expect_err("no server");
+        network.heal();
+        let data = || env.zk.node("/kept").and_then(|node| node.data);
+        eventually("the write", patience(), || data().as_deref() == Some(b"new"));
+        assert_eq!(error.applied(), Applied::Unknown, "{error}");
+    });
+}
