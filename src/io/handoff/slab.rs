@@ -22,8 +22,10 @@ impl<T> Slab<T> {
     /// Adds `value`, and returns its key.
     pub(crate) fn insert(&mut self, value: T) -> usize {
         let key = self.first_free;
-        if let Some(&Entry::Free { next }) = self.entries.get(key) {
-            self.entries[key] = Entry::Used(value);
+        if let Some(entry) = self.entries.get_mut(key)
+            && let Entry::Free { next } = *entry
+        {
+            *entry = Entry::Used(value);
             self.first_free = next;
         } else {
             self.entries.push(Entry::Used(value));
@@ -39,8 +41,8 @@ impl<T> Slab<T> {
         if self.len == 0 {
             self.entries.clear();
             self.first_free = 0;
-        } else {
-            self.entries[key] = Entry::Free { next: mem::replace(&mut self.first_free, key) };
+        } else if let Some(entry) = self.entries.get_mut(key) {
+            *entry = Entry::Free { next: mem::replace(&mut self.first_free, key) };
         }
     }
 

@@ -46,8 +46,8 @@ pub(super) fn place(candidates: &[Candidate<'_>], own_token: &str) -> BTreeMap<S
     let assignees = assign(&lines, names.len());
     let placement = |(line, assignee): (&Line<'_>, Option<&Pair>)| {
         let assignee = assignee.or_else(|| line.pairs.iter().min())?;
-        let token = assignee.member(&names).token;
-        let own = line.pairs.iter().find(|pair| pair.member(&names).token == own_token);
+        let token = assignee.token(&names)?;
+        let own = line.pairs.iter().find(|pair| pair.token(&names) == Some(own_token));
         let rank = match own {
             _ if token == own_token => 0,
             Some(own) => 1 + line.pairs.iter().filter(|it| *it < own && *it != assignee).count(),
@@ -81,8 +81,8 @@ struct Pair {
 }
 
 impl Pair {
-    fn member<'a>(&self, names: &[Namesakes<'a>]) -> &'a Candidate<'a> {
-        names[self.name_index as usize][self.namesake_index as usize]
+    fn token<'a>(&self, names: &[Namesakes<'a>]) -> Option<&'a str> {
+        Some(names.get(self.name_index as usize)?.get(self.namesake_index as usize)?.token)
     }
 }
 
@@ -101,21 +101,25 @@ fn form_lines<'a>(names: &[Namesakes<'a>], own_token: &str) -> Vec<Line<'a>> {
     let mut items = BTreeMap::new();
     for (offered, offer) in &offers {
         for item in *offered {
-            items.entry(&**item).or_insert_with(|| vec![false; offers.len()])[*offer] = true;
+            let is_in_offer = items.entry(&**item).or_insert_with(|| vec![false; offers.len()]);
+            if let Some(is_offered) = is_in_offer.get_mut(*offer) {
+                *is_offered = true;
+            }
         }
     }
     let own = Vec::from_iter(members.iter().filter(|(_, member, ..)| member.token == own_token));
     let line = |(item, is_in_offer): (&'a str, Vec<bool>)| {
+        let is_in_offer = |offer: usize| is_in_offer.get(offer) == Some(&true);
         let prefix = prefix_hash(item);
         let mut pairs = Vec::with_capacity(members.len());
         for &(offer, member, name_index, namesake_index) in &members {
-            if is_in_offer[offer] {
+            if is_in_offer(offer) {
                 let hash = Reverse(hash(prefix, member.name));
                 pairs.push(Pair { hash, name_index, namesake_index });
             }
         }
         pairs.dedup_by_key(|pair| pair.name_index);
-        Line { item, pairs, is_own: own.iter().any(|(offer, ..)| is_in_offer[*offer]) }
+        Line { item, pairs, is_own: own.iter().any(|(offer, ..)| is_in_offer(*offer)) }
     };
     items.into_iter().map(line).collect()
 }
@@ -128,17 +132,20 @@ fn assign<'a>(lines: &'a [Line<'_>], name_count: usize) -> Vec<Option<&'a Pair>>
     let bound = (lines.len() * 5).div_ceil(name_count.max(1) * 4);
     let mut loads = vec![0; name_count];
     let best_pair = |at: usize, loads: &[usize]| {
-        let has_room = |pair: &&Pair| loads[pair.name_index as usize] < bound;
-        let pair = lines[at].pairs.iter().filter(has_room).min()?;
+        let has_room =
+            |pair: &&Pair| loads.get(pair.name_index as usize).is_some_and(|load| *load < bound);
+        let pair = lines.get(at)?.pairs.iter().filter(has_room).min()?;
         Some(Reverse((pair.hash, at, pair)))
     };
     let mut queue = BinaryHeap::from_iter((0..lines.len()).filter_map(|at| best_pair(at, &loads)));
     let mut taken = vec![None; lines.len()];
     while let Some(Reverse((_, at, pair))) = queue.pop() {
-        let load = &mut loads[pair.name_index as usize];
-        if *load < bound {
+        if let Some(load) = loads.get_mut(pair.name_index as usize)
+            && *load < bound
+            && let Some(taken) = taken.get_mut(at)
+        {
             *load += 1;
-            taken[at] = Some(pair);
+            *taken = Some(pair);
         } else {
             queue.extend(best_pair(at, &loads));
         }
