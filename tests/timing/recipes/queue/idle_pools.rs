@@ -13,6 +13,7 @@ use zookeeper_sim::Sim;
 use super::env::{HOUR, TestEnv, await_children, children, ms};
 use super::workers::{HandlerResult, queues, secs};
 use crate::in_virtual_time;
+use crate::support::wait::eventually;
 
 type Open = fn(&Client) -> LockingQueue;
 
@@ -200,7 +201,7 @@ fn worker_leaves_the_line_while_it_runs_a_deferred_job() {
             let consumer = kazoo(&env.client()).consumer(move |item| -> HandlerResult {
                 if item.data() == b"later" && !has_deferred {
                     has_deferred = true;
-                    item.defer(secs(30));
+                    item.defer(secs(20));
                 } else if item.data() == b"later" {
                     note_retry.send(())?;
                     item.wait_stop(HOUR);
@@ -210,12 +211,19 @@ fn worker_leaves_the_line_while_it_runs_a_deferred_job() {
             consumer.start().expect("a thread")
         };
         let _workers = Vec::from_iter((0..3).map(start));
-        let [jobs, _] = queues(&env.client());
-        for job in ["now", "now", "now", "later", "now", "now", "now"] {
+        let rival = env.client();
+        let [jobs, _] = queues(&rival);
+        jobs.put("later").expect("put");
+        // A worker joins the line once it has seen a job go to another one. The test holds these.
+        let mut held = Vec::new();
+        eventually("all workers are in line", HOUR, || {
+            let item = format!("entry-100-{:010}", held.len() + 1);
+            let hold = format!("/jobs/taken/{item}");
             thread::sleep(secs(1));
-            jobs.put(job).expect("put");
-        }
-        await_children(&env, "/jobs/idle", 3);
+            held.push(rival.create(&hold, "", CreateMode::Ephemeral).expect("new"));
+            jobs.put("held").expect("put");
+            children(&env, "/jobs/idle").len() == 3
+        });
         retries.recv_timeout(HOUR).expect("the job runs again");
         await_children(&env, "/jobs/idle", 2);
     });
