@@ -196,6 +196,12 @@ fn member_takes_over_the_share_of_its_namesake_in_a_fleet() -> Result<()> {
             hold.wait_stop(Duration::MAX);
             Ok(())
         };
+        // While a namesake is listed, a new member would go last for a whole session timeout.
+        for member in zk.get_children("/shards/members")? {
+            if member.contains(&old.token) {
+                zk.delete(&format!("/shards/members/{member}"), Version::Any)?;
+            }
+        }
         let ann = shards.items('a'..='f').settle(Duration::ZERO).join(work)?;
         eventually("the new member waits for the old one's items", LONG, || {
             shards.shares().unwrap().iter().any(|it| it.awaited_items == old.items)
