@@ -50,6 +50,28 @@ pub(crate) fn for_child(parent: &Target, call: &Call<'_>) -> Result<Arc<[Acl]>> 
     }
 }
 
+/// Returns the ACL for an ephemeral child of `parent` that has no secret, and that all of the recipe's
+/// other clients must be able to read, even those that get access later.
+pub(crate) fn for_readable_child(parent: &Target, call: &Call<'_>) -> Result<Arc<[Acl]>> {
+    match AclCache::default().for_child(parent, call) {
+        Ok(SeenAcl::Whole(acl)) if parent.has_named_acl || is_open(&acl) => Ok(acl),
+        Ok(SeenAcl::Whole(acl)) => Ok([&acl[..], &[Acl::read_open()]].concat().into()),
+        Ok(SeenAcl::WithoutDigests(visible)) => Ok(partial(&visible, parent)),
+        Err(error) if error.is_no_node() => Ok(parent.acl.clone()),
+        Ok(SeenAcl::Denied(error)) | Err(error) => Err(error),
+    }
+}
+
+/// Returns the ACL for an ephemeral child without a secret, if only the `visible` entries of `parent`
+/// are known. The other accounts can read the child, and no stranger can change it.
+pub(crate) fn partial(visible: &[Acl], parent: &Target) -> Arc<[Acl]> {
+    let mut acl = [visible, &[Acl::read_open()]].concat();
+    if parent.client.scope().options.identities.has_digest() {
+        acl.push(Acl::creator_all());
+    }
+    acl.into()
+}
+
 /// Reads the ACL of `node`, even if the program has named one.
 pub(crate) fn read(node: &Target, call: &Call<'_>) -> Result<SeenAcl> {
     Ok(CachedAcl::read(node, call)?.acl)

@@ -145,8 +145,8 @@ const STAYS_OPEN: [(&str, OpenCase); 8] = [
         },
     ),
     (
-        "The ephemeral nodes of a fleet. Their names are random, so only a client that may list them \
-         can find them.",
+        "The ephemeral nodes of a fleet, which anybody can read. They contain the names of its members \
+         and items.",
         |ops, _, stranger| {
             let member = Shards::new(ops, "/jobs", "ops")?.items(["item"]).join(|_, hold| {
                 hold.wait_stop(Duration::MAX);
