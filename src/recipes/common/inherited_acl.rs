@@ -101,6 +101,11 @@ impl AclCache {
     /// Returns the ACL for a new child of `parent`. Fails with `NoNode` if `parent` is missing.
     pub(crate) fn for_child(&self, parent: &Target, call: &Call<'_>) -> Result<SeenAcl> {
         if parent.has_named_acl {
+            if parent.acl.iter().any(Acl::has_hidden_hash) {
+                let why = "the named ACL has a hidden digest, as `get_acl` returns it without ADMIN, \
+                           which would lock that account out; name the real digests";
+                return Err(Error::invalid("acl", &parent.path, why));
+            }
             return Ok(SeenAcl::Whole(parent.acl.clone()));
         }
         if let Some(cached) = &*self.0.lock()

@@ -230,3 +230,14 @@ fn many_items_move_to_a_queue_with_a_long_acl() {
     inbox.move_items(&names, usize::MAX, &shared, |_| {}).expect("moved");
     assert_eq!([&inbox, &shared].map(|it| it.count().expect("answered")), [0, 300]);
 }
+
+#[test]
+fn acl_that_was_read_without_its_digests_cannot_be_named() {
+    let env = TestEnv::new();
+    let ops = protect(&env, "/jobs", "ops=cdrwa shop=cr");
+    let shop = user(&env, "shop");
+    let (as_read, _) = shop.get_acl("/jobs").expect("readable");
+    let error = queue(&shop, "/jobs").acl(as_read).put("1").expect_err("it would admit nobody");
+    assert!(error.to_string().contains("hidden digest"), "{error}");
+    assert!(ops.get_children("/jobs").expect("there").is_empty());
+}
