@@ -69,7 +69,7 @@ pub enum RecipeError {
     /// queues](crate::recipes::queue#protected-queues).
     #[error(
         "the path is protected, but this client cannot see its ACL; use credentials with ADMIN, \
-         or name the ACL with `acl`"
+         or name the ACL with `acl`, listing all its accounts"
     )]
     HiddenAcl,
 }

@@ -236,7 +236,7 @@ fn client_message(error: &Error) -> String {
     if let Error::Recipe { why: RecipeError::HiddenAcl, at, .. } = error {
         return format!(
             "{}: the queue is protected, but you cannot see its ACL; use an account with ADMIN on \
-             it, or name it with --acl",
+             it, or name all its accounts with --acl",
             at.path
         );
     }
