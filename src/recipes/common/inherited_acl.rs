@@ -13,7 +13,7 @@ use crate::client::call::Call;
 use crate::client::op;
 use crate::deadline::Deadline;
 use crate::error::{At, Error, RecipeError, Result};
-use crate::proto::acl::Acl;
+use crate::proto::acl::{Acl, Permissions};
 use crate::proto::stat::Stat;
 use crate::recipes::common::target::Target;
 
@@ -42,12 +42,22 @@ struct CachedAcl {
     identity_count: usize,
 }
 
-/// Returns the ACL for a new child of `parent`. A missing parent passes on nothing.
+/// Returns the ACL for a new child of `parent`, whose own children the recipe will create and delete.
+/// A missing parent passes on nothing.
 pub(crate) fn for_child(parent: &Target, call: &Call<'_>) -> Result<Arc<[Acl]>> {
-    match AclCache::default().for_child(parent, call) {
-        Err(error) if error.is_no_node() => Ok(parent.acl.clone()),
-        acl => acl?.whole(parent),
+    let acl = match AclCache::default().for_child(parent, call) {
+        Err(error) if error.is_no_node() => return Ok(parent.acl.clone()),
+        acl => acl?.whole(parent)?,
+    };
+    if parent.has_named_acl || acl.iter().any(|it| it.permissions.contains(Permissions::DELETE)) {
+        return Ok(acl);
     }
+    // An ACL such as `world:anyone:cr` only keeps the children in place, and with it the recipe could
+    // never work or be repaired. Whoever may create the child could give it any ACL anyway.
+    let mut acl = acl.to_vec();
+    let may_use = |it: &&mut Acl| it.permissions.contains(Permissions::CREATE | Permissions::READ);
+    acl.iter_mut().filter(may_use).for_each(|it| it.permissions = Permissions::ALL);
+    Ok(acl.into())
 }
 
 /// Returns the ACL for an ephemeral child of `parent` that has no secret, and that all of the recipe's

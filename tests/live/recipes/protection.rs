@@ -178,3 +178,25 @@ fn page_on_security_has_the_same_list() {
     let listed = Vec::from_iter(listed.lines().map(|line| line.trim_start_matches("* ")));
     assert_eq!(listed, STAYS_OPEN.map(|(sentence, _)| sentence));
 }
+
+#[test]
+fn queue_and_fleet_work_at_a_path_whose_children_nobody_may_delete() {
+    let env = TestEnv::new();
+    let zk = env.client();
+    let permissions = "cr".parse().expect("legal");
+    for (path, entry) in
+        [("/all", Acl::world(permissions)), ("/ip", Acl::ip("127.0.0.1", permissions))]
+    {
+        zk.call(op::Create::new(path).acl([entry.clone()])).expect("new");
+        let jobs = LockingQueue::new(&zk, path).expect("legal");
+        jobs.put("job").expect("put");
+        jobs.get().expect("free").consume().expect("held");
+        let work = |_: &str, _: &_| Result::<()>::Ok(());
+        let _member =
+            Shards::new(&zk, path, "a").and_then(|it| it.items([0]).join(work)).expect("joined");
+        for parent in ["entries", "claims"] {
+            let (acl, _) = zk.get_acl(&format!("{path}/{parent}")).expect("readable");
+            assert_eq!(Vec::from_iter(acl.iter().map(|it| &it.id)), [&entry.id]);
+        }
+    }
+}
