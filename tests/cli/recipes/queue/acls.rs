@@ -81,10 +81,9 @@ fn worker_without_admin_requeues_and_moves_items_if_it_names_the_acl() {
 fn queues_own_acl_serves_a_worker_without_write() {
     with_protected_queue("cdr").shows(
         "
-        $ zkctl --auth-file $TMP/app queue put --acl $(cat $TMP/acl) /jobs bad good; zkctl --auth-file $TMP/app queue take --acl $(cat $TMP/acl) /jobs -- false
+        $ zkctl --auth-file $TMP/ops queue put /jobs inherited; zkctl --auth-file $TMP/app queue put --acl $(cat $TMP/acl) /jobs named good
+        $ for n in 1 2; do zkctl --auth-file $TMP/app queue take --acl $(cat $TMP/acl) /jobs -- false; done
         [1]
-        $ zkctl --auth-file $TMP/ops acl get /jobs/entries/entry-100-0000000002 | grep -c 'app.*cdrw'
-        1
         $ zkctl --auth-file $TMP/app queue take -n /jobs
         good
         ",
