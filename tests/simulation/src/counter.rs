@@ -28,9 +28,21 @@ pub fn read(world: World, hold: &Hold) -> Option<u32> {
     let is_from_former_holder = world.zk.node(hold.path()).is_some();
     let value = number(&hold.session().get_data(&path).ok()?.0).unwrap();
     // `recipes`: after a restore, a client can read an older state.
-    let is_current = value >= written || !is_from_former_holder || world.has_begun(Action::Restore);
+    let is_current = value >= written
+        || !is_from_former_holder
+        || world.has_begun(Action::Restore)
+        || value + 1 == written && is_last_writer(world, hold, &path);
     ensure!(world, "a holder reads the former holder's writes", is_current, "{value} of {written}");
     Some(value)
+}
+
+/// Whether the holder itself has written the counter last. The work of a shard can run again under the
+/// same claim, and a write whose reply was lost need not be visible on the next server.
+fn is_last_writer(world: World, hold: &Hold, counter: &str) -> bool {
+    let Some(node) = world.zk.node(counter) else { return false };
+    let zxid = node.stat.mzxid;
+    let mut history = world.zk.history().into_iter();
+    zxid > hold.fence() && history.any(|it| it.zxid == zxid && it.session == hold.session().id())
 }
 
 /// An increment that a holder begins at its turn, and commits just before its release.
