@@ -147,6 +147,10 @@ impl CachedAcl {
         let version = reply.as_ref().ok().map(|(_, stat)| (stat.czxid, stat.aversion));
         let acl = match reply {
             Ok((acl, _)) if is_open(&acl) => SeenAcl::Whole([Acl::open()].into()),
+            // Such an ACL only reserves ADMIN, and keeps no stranger from the work.
+            Ok((acl, _)) if acl.iter().any(Acl::has_hidden_hash) && acl.iter().any(admits_all) => {
+                SeenAcl::Whole([Acl::open()].into())
+            }
             Ok((acl, _)) if acl.iter().any(Acl::has_hidden_hash) => {
                 let visible = acl.into_iter().filter(|entry| !entry.has_hidden_hash());
                 SeenAcl::WithoutDigests(visible.collect())
@@ -157,6 +161,11 @@ impl CachedAcl {
         };
         Ok(Self { acl, version, expiry: Deadline::after(MAX_AGE), identity_count })
     }
+}
+
+fn admits_all(entry: &Acl) -> bool {
+    let work = Permissions::CREATE | Permissions::DELETE | Permissions::READ | Permissions::WRITE;
+    entry.scheme == "world" && entry.permissions.contains(work)
 }
 
 fn identity_count(node: &Target) -> usize {

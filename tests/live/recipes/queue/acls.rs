@@ -241,3 +241,21 @@ fn acl_that_was_read_without_its_digests_cannot_be_named() {
     assert!(error.to_string().contains("hidden digest"), "{error}");
     assert!(ops.get_children("/jobs").expect("there").is_empty());
 }
+
+#[test]
+fn queue_that_only_reserves_admin_needs_no_named_acl() {
+    let env = TestEnv::new();
+    let client = env.client();
+    for (path, letters, is_open) in [("/shared", "cdrw", true), ("/intake", "cr", false)] {
+        let everybody = Acl::world(letters.parse().expect("legal"));
+        client
+            .call(op::Create::new(path).acl([acl("ops=cdrwa"), vec![everybody]].concat()))
+            .expect("new");
+        let put = queue(&client, path).put("1");
+        if is_open {
+            queue(&client, path).get().expect("put").requeue().expect("allowed");
+        } else {
+            assert_recipe_error(put, RecipeError::HiddenAcl);
+        }
+    }
+}
