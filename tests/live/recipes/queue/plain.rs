@@ -105,7 +105,7 @@ fn consumer_goes_on_when_the_queue_was_removed_under_it() {
         thread::spawn(move || text(queue.get().expect("an item").data()))
     };
     await_children(&env, "/a", 1);
-    await_children(&env, "/b/queue", 1);
+    await_children(&env, "/b/queue", 2);
     let other = env.client();
     other.delete_recursive("/a").expect("there");
     other.delete_recursive("/b").expect("there");
