@@ -137,17 +137,19 @@ enum End {
 
 #[test]
 fn deferred_jobs_return_when_the_consumer_stops_or_loses_its_holds() {
-    for end in [End::Close, End::Cancel, End::Expiry, End::Outage] {
+    let long = [End::Close, End::Cancel, End::Expiry, End::Outage].map(|it| (it, Duration::MAX, 1));
+    // An expiry counts only for a job that would have stayed with its consumer.
+    for (end, delay, count) in long.into_iter().chain([(End::Expiry, secs(20), 2)]) {
         in_virtual_time(|sim| {
             let env = with_jobs(sim, &[("job", 5), ("long", 1)]);
             let stop = CancellationToken::new();
             let client = env.client().with_cancellation(&stop);
             // The only thread stays busy, and never asks whether it should stop.
-            let pool = Pool::new(1, 2).start(&client, |item| {
+            let pool = Pool::new(1, 2).start(&client, move |item| {
                 if item.data() == b"long" {
                     thread::sleep(HOUR);
                 }
-                defer(item, Duration::MAX)
+                defer(item, delay)
             });
             await_children(&env, "/jobs/taken", 6);
             match end {
@@ -162,7 +164,6 @@ fn deferred_jobs_return_when_the_consumer_stops_or_loses_its_holds() {
             }
             let is_returned = || (children(&env, "/jobs/taken").len() <= 1).then_some(());
             within(&format!("the jobs return after {end:?}"), secs(5), is_returned);
-            let count = if let End::Expiry = end { 2 } else { 1 };
             let item = queues(&env.client())[0].get().expect("returned");
             assert_eq!(item.delivery_count(), Some(count), "{end:?}");
         });
