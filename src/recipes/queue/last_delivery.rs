@@ -1,6 +1,6 @@
 //! A client holds at most one item that is on its last delivery. This file sends no requests.
 //!
-//! A crash counts for all items that the process holds, and they return to the queue together. If
+//! A crash counts for the items that the process holds, and they return to the queue together. If
 //! their last deliveries overlapped too, the crashing item would take the others to the dead letters.
 
 use std::collections::HashSet;
