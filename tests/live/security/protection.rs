@@ -6,7 +6,7 @@ use rustls::{ClientConfig, RootCertStore};
 use zookeeper_blocking::{Acl, Client, Permissions, Sasl, Tls, op};
 
 use super::{builder, provider, with_identity};
-use crate::fixtures::protection::{Parties, assert_protected, inheriting_cases};
+use crate::fixtures::protection::{Case, Naming, Parties, all_cases, assert_protected};
 use crate::support::certificates::certificates;
 use crate::support::server::{Options, Server};
 
@@ -23,6 +23,11 @@ fn own_configuration() -> Tls {
         .with_root_certificates(roots)
         .with_client_auth_cert(chain, key);
     Tls::from_rustls(config.expect("a pair"))
+}
+
+/// Returns the 30 cases in which no program names an ACL of its own accord.
+fn inheriting_cases() -> Vec<Case> {
+    all_cases().into_iter().filter(|case| case.naming == Naming::Inherited).collect()
 }
 
 #[test]
